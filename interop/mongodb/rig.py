@@ -1,5 +1,6 @@
 """Replica sets, a broker and workers on loopback. `cargo xtask interop mongodb` sets the variables that name their programs."""
 
+import atexit
 import json
 import os
 import shutil
@@ -11,6 +12,7 @@ import urllib.error
 import urllib.request
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, suppress
+from http import HTTPStatus
 from pathlib import Path
 from typing import Any
 
@@ -20,7 +22,7 @@ from bson.raw_bson import RawBSONDocument
 from confluent_kafka import Consumer, Message, Producer, TopicPartition
 from pymongo import MongoClient
 from pymongo.collection import Collection
-from pymongo.errors import ConnectionFailure
+from pymongo.errors import ConnectionFailure, WriteConcernError
 
 Json = dict[str, Any]
 PACKAGE = "com.mongodb.kafka.connect."
@@ -29,12 +31,14 @@ STRING = "org.apache.kafka.connect.storage.StringConverter"
 WITH_SCHEMAS = {"key.converter": JSON, "value.converter": JSON}
 CANONICAL = {"output.json.formatter": PACKAGE + "source.json.formatter.ExtendedJson"}
 CHANGES = {"change.data.capture.handler": PACKAGE + "sink.cdc.mongodb.ChangeStreamHandler"}
+# A router holds back each event until all shards have written something later.
+FREQUENT_NOOPS = "--setParameter=periodicNoopIntervalSecs=1"
 
 
 def until(what: str, is_done: Callable[[], object], seconds: float = 120) -> None:
     deadline = time.monotonic() + seconds
     while time.monotonic() < deadline:
-        with suppress(OSError, ConnectionFailure):
+        with suppress(OSError, ConnectionFailure, WriteConcernError):
             if is_done():
                 return
         time.sleep(0.1)
@@ -42,8 +46,12 @@ def until(what: str, is_done: Callable[[], object], seconds: float = 120) -> Non
 
 
 def free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return listener.getsockname()[1]
+    """It stays bound, so that no other process gets it. A server with SO_REUSEADDR can listen there all the same."""
+    reserved = socket.socket()
+    reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    reserved.bind(("127.0.0.1", 0))
+    atexit.register(reserved.close)
+    return reserved.getsockname()[1]
 
 
 def all_types() -> RawBSONDocument:
@@ -70,14 +78,18 @@ class Server:
         self.command: list[str] = []
 
     def start(self) -> None:
+        if not hasattr(self, "process"):
+            self.stack.callback(self.kill)
         with Path(os.environ["LOGS"], f"{type(self).__name__}-{self.port}.log").open("a") as log:
             self.process = subprocess.Popen(self.command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.folder)
-        self.stack.callback(self.kill)
         until("open port", lambda: socket.create_connection(("127.0.0.1", self.port)).close() is None)
 
     def kill(self) -> None:
         self.process.kill()
         self.process.wait()
+
+    def peak_mebibytes(self) -> float:
+        return int(Path(f"/proc/{self.process.pid}/status").read_text().split("VmHWM:")[1].split()[0]) / 1024
 
     def restart(self) -> None:
         self.kill()
@@ -112,17 +124,21 @@ class Mongod(Server):
 
 
 class ReplicaSet:
-    def __init__(self, stack: ExitStack, size: int = 1, options: Sequence[str] = ()) -> None:
-        self.members = [Mongod(stack, ["--replSet=rs", *options]) for _ in range(size)]
+    def __init__(self, stack: ExitStack, size: int = 1, options: Sequence[str] = (), name: str = "rs") -> None:
+        self.name = name
+        self.members = [Mongod(stack, [f"--replSet={name}", *options]) for _ in range(size)]
         self.initiate()
         # The hosts are out of order, which must not show in the name of an offset.
-        self.uri = f"mongodb://{','.join(sorted((member.address for member in self.members), reverse=True))}/?replicaSet=rs"
-        self.client = stack.enter_context(MongoClient(self.uri, w="majority"))
+        self.uri = f"mongodb://{','.join(sorted((member.address for member in self.members), reverse=True))}/?replicaSet={name}"
+        self.client = stack.enter_context(MongoClient(self.uri, w="majority", serverSelectionTimeoutMS=120_000))
 
     def initiate(self) -> None:
-        members = [{"_id": index, "host": member.address} for index, member in enumerate(self.members)]
-        timing = {"electionTimeoutMillis": 2000, "heartbeatIntervalMillis": 500}
-        self.members[0].client.admin.command("replSetInitiate", {"_id": "rs", "members": members, "settings": timing})
+        members = [
+            {"_id": index, "host": member.address, "tags": {"port": str(member.port)}}
+            for index, member in enumerate(self.members)
+        ]
+        timing = {"electionTimeoutMillis": 5000, "heartbeatIntervalMillis": 500}
+        self.members[0].client.admin.command("replSetInitiate", {"_id": self.name, "members": members, "settings": timing})
         until("primary", lambda: any(member.is_primary() for member in self.members))
 
     def primary(self) -> Mongod:
@@ -150,6 +166,20 @@ class ReplicaSet:
         }
 
 
+class Router(Server):
+    def __init__(self, stack: ExitStack, shards: Sequence[ReplicaSet]) -> None:
+        config = ReplicaSet(stack, options=["--configsvr", FREQUENT_NOOPS], name="config")
+        super().__init__(stack)
+        program = str(Path(os.environ["MONGOD"]).with_name("mongos"))
+        self.command = [program, f"--port={self.port}", "--bind_ip=127.0.0.1", "--nounixsocket"]
+        self.command.append(f"--configdb=config/{config.members[0].address}")
+        self.start()
+        self.uri = f"mongodb://{self.address}/?readPreference=secondaryPreferred"
+        self.client = stack.enter_context(MongoClient(self.address, w="majority"))
+        for shard in shards:
+            self.client.admin.command("addShard", f"{shard.name}/{shard.members[0].address}")
+
+
 class Broker(Server):
     def __init__(self, stack: ExitStack) -> None:
         super().__init__(stack)
@@ -164,7 +194,13 @@ class Broker(Server):
         self.command = [os.environ["MAINSTEM"], "server", self.configure(settings)]
         self.start()
         self.consumer = Consumer(
-            {"bootstrap.servers": self.address, "group.id": "judge", "enable.auto.commit": False, "fetch.wait.max.ms": 20}
+            {
+                "bootstrap.servers": self.address,
+                "group.id": "judge",
+                "enable.auto.commit": False,
+                "fetch.wait.max.ms": 20,
+                "log_level": 0,
+            }
         )
         stack.callback(self.consumer.close)
 
@@ -193,24 +229,25 @@ class Broker(Server):
 class Worker(Server):
     """Our worker, or under the name `theirs` Apache Kafka's with the original jars."""
 
-    def __init__(self, stack: ExitStack, broker: Broker, name: str = "ours") -> None:
+    def __init__(self, stack: ExitStack, broker: Broker, name: str = "ours", flush_ms: int = 500) -> None:
         super().__init__(stack)
         self.name = name
         settings: Json = {"bootstrap.servers": broker.address, "group.id": name, "listeners": f"http://{self.address}"}
         settings |= {
             "key.converter": STRING,
             "value.converter": STRING,
-            "offset.flush.interval.ms": 500,
+            "offset.flush.interval.ms": flush_ms,
             "scheduled.rebalance.max.delay.ms": 0,
         }
         for store in ("config", "offset", "status"):
             settings |= {f"{store}.storage.topic": f"{name}-{store}", f"{store}.storage.replication.factor": 1}
         if name == "theirs":
-            settings["plugin.path"] = os.environ["PLUGINS"]
+            settings |= {"plugin.path": os.environ["PLUGINS"], "plugin.discovery": "only_scan"}
             program = [
                 "java",
                 "-Xms256M",
                 "-Xmx2G",
+                "-XX:-UseDynamicNumberOfCompilerThreads",
                 *json.loads(os.environ["JAVA_OPTIONS"]),
                 "org.apache.kafka.connect.cli.ConnectDistributed",
             ]
@@ -227,17 +264,28 @@ class Worker(Server):
         request = urllib.request.Request(
             f"http://{self.address}{path}", data, {"Content-Type": "application/json"}, method=method
         )
-        try:
-            with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=90) as response:
-                return json.loads(response.read() or "{}")
-        except urllib.error.HTTPError as error:
-            raise OSError(error.read().decode()) from error
+        deadline = time.monotonic() + 120
+        while True:
+            try:
+                with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=90) as response:
+                    return json.loads(response.read() or "{}")
+            except urllib.error.HTTPError as error:
+                message = error.read().decode()
+                if error.code != HTTPStatus.CONFLICT or "already exists" in message or time.monotonic() > deadline:
+                    raise OSError(message) from error
+            # The worker is in a rebalance.
+            time.sleep(0.1)
 
     def create(self, name: str, settings: Json, state: str = "RUNNING") -> None:
         self.request("POST", "/connectors", {"name": name, "config": settings, "initial_state": state})
 
     def wait_for_status(self, name: str, text: str) -> None:
         until(f"`{text}` in the status of {name}", lambda: text in json.dumps(self.request("GET", f"/connectors/{name}/status")))
+
+    def accept_loss(self, name: str, text: str) -> None:
+        self.wait_for_status(name, text)
+        self.wait_for_status(name, "FAILED")
+        until("accepted loss", lambda: self.request("POST", f"/connectors/{name}/accept-loss")["accepted"])
 
     def stop(self, name: str) -> None:
         self.request("PUT", f"/connectors/{name}/stop")

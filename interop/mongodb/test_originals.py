@@ -5,7 +5,7 @@ import unittest
 from contextlib import ExitStack
 from datetime import UTC, datetime
 
-from bson import Decimal128, ObjectId
+from bson import Binary, Code, Decimal128, ObjectId, Regex, Timestamp
 from rig import (
     CANONICAL,
     CHANGES,
@@ -46,7 +46,7 @@ SOURCES = [
 ]
 DEBEZIUM = [
     {"capture.mode": "change_streams"},
-    POST_IMAGES | {"capture.mode": "change_streams_update_full_with_pre_image", "json.serialization.mode": "extended"},
+    POST_IMAGES | {"capture.mode": "change_streams_update_full_with_pre_image"},
     POST_IMAGES | {"field.exclude.list": "*.c.inner.a", "field.renames": "*.*.n:number"},
 ]
 
@@ -74,6 +74,9 @@ SINKS = [
     chain("field.renaming.RenameByMapping") | {"field.renamer.mapping": '[{"oldName": "value.inner.a", "newName": "z"}]'},
     chain("field.renaming.RenameByRegExp") | {"field.renamer.regexp": '[{"regexp": "value.*", "pattern": "n", "replace": "m"}]'},
     {"writemodel.strategy": PACKAGE + "sink.writemodel.strategy.UpdateOneDefaultStrategy"},
+    ids("PartialKey")
+    | {"key.projection.type": "AllowList", "key.projection.list": "_id"}
+    | {"writemodel.strategy": PACKAGE + "sink.writemodel.strategy.ReplaceOneBusinessKeyStrategy"},
 ]
 
 
@@ -89,14 +92,24 @@ def comparable(data: bytes | None) -> Json | None:
     return parsed
 
 
-class Originals(unittest.TestCase):
-    maxDiff = None
+def differences(ours: object, theirs: object, path: str = "") -> list[str]:
+    if isinstance(ours, dict) and isinstance(theirs, dict) and ours.keys() == theirs.keys():
+        return [line for key in ours for line in differences(ours[key], theirs[key], f"{path}.{key}")]
+    if isinstance(ours, list) and isinstance(theirs, list) and len(ours) == len(theirs):
+        return differences(dict(enumerate(ours)), dict(enumerate(theirs)), path)
+    return [] if ours == theirs else [f"{path}\n  ours:   {ours}\n  theirs: {theirs}"]
 
+
+class Originals(unittest.TestCase):
     @classmethod
     def setUpClass(cls) -> None:
         stack = cls.enterClassContext(ExitStack())
         cls.database, cls.broker = ReplicaSet(stack, 2), Broker(stack)
         cls.workers = [Worker(stack, cls.broker, name) for name in ("ours", "theirs")]
+
+    def expect_equal(self, ours: object, theirs: object) -> None:
+        if lines := differences(ours, theirs):
+            self.fail("\n" + "\n".join(lines))
 
     def compare_sources(self, name: str, settings: Json, document: Json, count: int) -> None:
         collection = self.database.client[name].create_collection("c", changeStreamPreAndPostImages={"enabled": True})
@@ -116,11 +129,11 @@ class Originals(unittest.TestCase):
         found = []
         for worker in self.workers:
             found.append(
-                [(comparable(it.key()), comparable(it.value())) for it in self.broker.read(f"{worker.name}.{name}.c", count)]
+                [[comparable(it.key()), comparable(it.value())] for it in self.broker.read(f"{worker.name}.{name}.c", count)]
             )
             worker.request("DELETE", f"/connectors/{name}")
         with self.subTest(settings):
-            self.assertEqual(*found)
+            self.expect_equal(*found)
 
     def compare_sinks(self, topic: str, settings: Json, records: list) -> None:
         self.broker.write(topic, records)
@@ -137,7 +150,7 @@ class Originals(unittest.TestCase):
         ours, theirs = (contents(self.database.client[worker.name][topic]) for worker in self.workers)
         with self.subTest(settings):
             self.assertTrue(theirs)
-            self.assertEqual(ours, theirs)
+            self.expect_equal(ours, theirs)
 
     def test_source(self) -> None:
         for index, settings in enumerate(SOURCES):
@@ -145,6 +158,9 @@ class Originals(unittest.TestCase):
         self.compare_sources(
             "inferred", self.database.source("inferred") | STRUCTS | {"output.schema.infer.value": "true"}, PLAIN, 6
         )
+        documents = {"publish.full.document.only": "true", "publish.full.document.only.tombstone.on.delete": "true"}
+        documents["pipeline"] = "[{$match: {operationType: {$ne: 'update'}}}]"
+        self.compare_sources("documents", self.database.source("documents") | documents, PLAIN, 4)
         for index in (0, 1):
             events = [(None, json.loads(record.value())["payload"]) for record in self.broker.read(f"theirs.m{index}.c", 6)]
             self.compare_sinks(f"events{index}", CHANGES, events[:3])
@@ -160,6 +176,78 @@ class Originals(unittest.TestCase):
         }
         for index, more in enumerate(({}, {f"transforms.u.{key}": value for key, value in rewrite.items()})):
             self.compare_sources(f"u{index}", self.database.debezium(f"u{index}") | POST_IMAGES | UNWRAP | more, PLAIN, 6)
+
+    def compare_documents(self, name: str, settings: Json, documents: list[Json], count: int) -> None:
+        """Compares a snapshot, with the headers that do not name the run."""
+        self.database.client[name].c.insert_many(documents)
+        found = []
+        for worker in self.workers:
+            more = {key: value.replace("TOPIC", f"{worker.name}.{name}.c") for key, value in settings.items()}
+            worker.create(name, more | WITH_SCHEMAS | {"topic.prefix": worker.name})
+            records = self.broker.read(f"{worker.name}.{name}.c", count)
+            headers = [[header for header in it.headers() or [] if "context" not in header[0]] for it in records]
+            found.append([headers, *([comparable(it.key()), comparable(it.value())] for it in records)])
+            worker.request("DELETE", f"/connectors/{name}")
+        with self.subTest(name):
+            self.expect_equal(*found)
+
+    def test_keys_and_inferred_structs(self) -> None:
+        keys = [
+            1,
+            2**40,
+            1e10,
+            "a\u00fc",
+            Decimal128("2.5"),
+            b"\0",
+            Binary(bytes(16), 4),
+            PLAIN["at"],
+            {"a": 2**40, "b": PLAIN["at"]},
+        ]
+        values = [
+            {},
+            [],
+            [None],
+            [[1], [2, 3]],
+            {"a": {"b": [{"c": [{"d": 1}]}]}},
+            [{"a": None}, {"a": 1}],
+            Regex("a", "i"),
+            Timestamp(5, 1),
+            Code("f"),
+        ]
+        documents = [{"_id": key, "v": value} for key, value in zip(keys, values, strict=True)]
+        self.compare_documents("k0", self.database.debezium("k0"), documents, 9)
+        self.compare_documents("k1", self.database.source("k1") | STRUCTS | {"output.schema.infer.value": "true"}, documents, 9)
+        # Debezium refuses this array.
+        documents[5]["v"] = [{"a": 1}]
+        self.compare_documents(
+            "k2", self.database.debezium("k2") | UNWRAP | {"transforms.u.add.headers": "op,collection"}, documents, 9
+        )
+
+    def test_outbox(self) -> None:
+        payload = {"id": ObjectId(bytes(12)), "lines": [{"n": 1}, {"n": 2}], "text": 'a,{"', "none": []}
+        event = {"aggregatetype": "order", "aggregateid": ObjectId(bytes(12)), "type": "new", "at": 5, "payload": payload}
+        for expands in ("false", "true"):
+            router = {
+                "type": "io.debezium.connector.mongodb.transforms.outbox.MongoEventRouter",
+                "route.topic.replacement": "TOPIC",
+            }
+            router |= {
+                "collection.expand.json.payload": expands,
+                "collection.fields.additional.placement": "type:header:eventType",
+            }
+            settings = {"transforms": "o"} | {f"transforms.o.{key}": value for key, value in router.items()}
+            self.compare_documents(expands, self.database.debezium(expands) | settings, [event], 1)
+
+    def test_qlik(self) -> None:
+        changes = ((1, "INSERT", 1), (2, "REFRESH", 1), (1, "UPDATE", 2), (3, "UPDATE", 2), (2, "DELETE", 1))
+        records = [
+            (
+                f"{{id: {key}}}",
+                json.dumps({"message": {"headers": {"operation": op}, "data": {"a": 0, "n": n}, "beforeData": {"a": 0, "n": 1}}}),
+            )
+            for key, op, n in changes
+        ]
+        self.compare_sinks("qlik", {"change.data.capture.handler": PACKAGE + "sink.cdc.qlik.rdbms.RdbmsHandler"}, records)
 
     def test_sink(self) -> None:
         records = [

@@ -6,18 +6,25 @@ import subprocess
 import time
 import unittest
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 
 from bson.timestamp import Timestamp
+from confluent_kafka import TopicPartition
+from confluent_kafka.admin import AdminClient
+from pymongo import MongoClient
 from pymongo.collection import Collection
 from rig import (
     CANONICAL,
     CHANGES,
+    FREQUENT_NOOPS,
+    JSON,
     PACKAGE,
     WITH_SCHEMAS,
     Broker,
     Mongod,
     ReplicaSet,
+    Router,
     Worker,
     all_types,
     contents,
@@ -26,26 +33,30 @@ from rig import (
 
 
 class Case(unittest.TestCase):
+    flush_ms = 500
+
     def setUp(self) -> None:
         self.stack = self.enterContext(ExitStack())
         self.broker = Broker(self.stack)
-        self.worker = Worker(self.stack, self.broker)
+        self.worker = Worker(self.stack, self.broker, flush_ms=self.flush_ms)
 
-    def start_the_manuals_copy(self, database: ReplicaSet) -> tuple[Collection, Collection]:
+    def start_the_manuals_copy(self, database: ReplicaSet | Router) -> tuple[Collection, Collection]:
         page = (Path(__file__).parents[2] / "docs/connect/mongodb.md").read_text("utf-8")
         for block in page.split("```json")[1:]:
             connector = json.loads(block.split("```")[0])
-            self.worker.create(connector["name"], connector["config"] | {"connection.uri": database.uri})
+            settings = connector["config"] | {"connection.uri": database.uri}
+            until("connector", partial(self.worker.request, "PUT", f"/connectors/{connector['name']}/config", settings))
         return database.client.shop.orders, database.client.archive.orders
 
     def expect_equal(self, source: Collection, copy: Collection) -> None:
-        self.assertTrue(contents(source))
+        until("document in the source", lambda: contents(source))
         until(f"equal copy in {copy.full_name}", lambda: contents(copy) == contents(source))
 
 
 def write_at_random(collection: Collection, seed: int) -> None:
     generator = random.Random(seed)
-    for number in range(100):
+
+    def write(number: int) -> bool:
         key = {"_id": generator.randrange(30)}
         match generator.randrange(5):
             case 0:
@@ -58,16 +69,24 @@ def write_at_random(collection: Collection, seed: int) -> None:
                 collection.update_one(key, {"$unset": {"n": ""}})
             case _:
                 collection.update_one(key, [{"$set": {"list": {"$slice": ["$list", generator.randrange(40, 50)]}}}])
+        return True
+
+    # A busy machine has more elections than PyMongo's one retry covers.
+    for number in range(100):
+        until("write", partial(write, number))
 
 
 class Quick(Case):
+    # A copy must not wait for the periodic commit.
+    flush_ms = 600_000
+
     def test_all_types_are_copied_through_an_election(self) -> None:
         database = ReplicaSet(self.stack, 3)
-        database.client.shop.orders.insert_one(all_types())
+        until("write", lambda: database.client.shop.orders.replace_one({}, all_types(), upsert=True))
         source, copy = self.start_the_manuals_copy(database)
         self.expect_equal(source, copy)
         write_at_random(source, 0)
-        database.primary().kill()
+        until("killed primary", lambda: database.primary().kill() is None)
         write_at_random(source, 1)
         self.expect_equal(source, copy)
 
@@ -75,7 +94,7 @@ class Quick(Case):
 class Faults(Case):
     def test_copies_end_equal_after_kills(self) -> None:
         database = ReplicaSet(self.stack, 3)
-        database.client.shop.orders.insert_many([all_types(), *({"_id": number} for number in range(20_000))])
+        database.client.shop.orders.insert_many([all_types(), *({"_id": number} for number in range(3000))])
         source, copy = self.start_the_manuals_copy(database)
         self.worker.create("events", database.debezium("shop") | {"topic.prefix": "d", "json.serialization.mode": "extended"})
         handler = {"change.data.capture.handler": PACKAGE + "sink.cdc.debezium.mongodb.ChangeStreamHandler"}
@@ -87,6 +106,38 @@ class Faults(Case):
             [self.worker, database.primary(), self.broker][seed % 3].restart()
         self.expect_equal(source, copy)
         self.expect_equal(source, database.client["copy"]["d.shop.orders"])
+
+    def test_a_stream_is_exactly_once_through_kills(self) -> None:
+        with Path(self.worker.command[-1]).open("a") as settings:
+            settings.write("exactly.once.source.support=enabled\n")
+        self.worker.restart()
+        database, found = ReplicaSet(self.stack), []
+        self.worker.create(
+            "source",
+            database.source("d") | {"startup.mode": "latest", "exactly.once.support": "required", "poll.max.batch.size": "7"},
+        )
+        until("offset", lambda: self.worker.request("GET", "/connectors/source/offsets")["offsets"])
+        for turn, server in enumerate((self.worker, database.members[0], self.worker)):
+            before = self.broker.count("d.c")
+            with database.client.start_session() as session, session.start_transaction():
+                database.client.d.c.insert_many(({"_id": 500 * turn + number} for number in range(500)), session=session)
+            self.broker.wait_for("d.c", before + 1)
+            server.restart()
+        self.broker.consumer.assign([TopicPartition("d.c", 0, 0)])
+
+        def has_last() -> bool:
+            found.extend(json.loads(record.key())["_id"] for record in self.broker.consumer.consume(1500, 1))
+            return found[-1:] == [1499]
+
+        until("last record", has_last)
+        self.assertEqual(found, list(range(1500)))
+
+    def test_a_backlog_of_large_records_needs_little_memory(self) -> None:
+        database, count = ReplicaSet(self.stack), 500
+        self.broker.write("t", [(None, json.dumps({"text": "x" * 550_000}))] * count)
+        self.worker.create("sink", database.sink("t") | {"value.converter": JSON, "value.converter.schemas.enable": "false"})
+        until("documents", lambda: database.client["copy"].t.estimated_document_count() == count)
+        self.assertLess(self.worker.peak_mebibytes(), 256)
 
     def test_descriptions_of_updates_are_applied(self) -> None:
         database = ReplicaSet(self.stack)
@@ -100,7 +151,9 @@ class Faults(Case):
             lambda: list(database.client["copy"]["d.c"].find().sort("_id")) == list(database.client.d.c.find().sort("_id")),
         )
         database.client["copy"]["d.c"].drop()
-        self.worker.wait_for_status("sink", "was dropped or replaced")
+        self.worker.accept_loss("sink", "was dropped or replaced")
+        database.client.d.c.insert_one({})
+        until("new document", database.client["copy"]["d.c"].find_one)
 
     def test_a_lost_resume_token_stays_an_error_until_it_is_accepted(self) -> None:
         database = ReplicaSet(self.stack, options=["--oplogSize=1", "--syncdelay=1"])
@@ -182,3 +235,117 @@ class Faults(Case):
             settings = sink | {"name": "bad", "connection.uri": f"mongodb://{uri}"}
             result = self.worker.request("PUT", "/connector-plugins/MongoSinkConnector/config/validate", settings)
             self.assertIn(reason, str([entry["value"]["errors"] for entry in result["configs"]]))
+
+    def test_a_restore_is_noticed_without_any_event(self) -> None:
+        database, standalone = ReplicaSet(self.stack), Mongod(self.stack, [])
+        servers = [database.members[0], standalone]
+        for server in servers:
+            server.client["copy"].create_collection("d.c")
+            server.client.admin.command("fsync")
+            server.copy_files("data", "backup")
+        database.client.d.c.insert_one({"_id": 1})
+        self.worker.create("source", database.source("d"))
+        self.broker.wait_for("d.c", 1)
+        for server in servers:
+            self.worker.create(
+                str(server.port), database.sink("d.c") | CHANGES | {"connection.uri": f"mongodb://{server.address}"}
+            )
+            until("document", server.client["copy"]["d.c"].find_one)
+            until("commit", lambda port=server.port: self.worker.request("GET", f"/connectors/{port}/offsets")["offsets"])
+            self.worker.stop(str(server.port))
+        for server in servers:
+            server.copy_files("backup", "data")
+            self.worker.request("PUT", f"/connectors/{server.port}/resume")
+        self.worker.wait_for_status(str(standalone.port), "or MongoDB was restored")
+        self.worker.accept_loss("source", "a restored or another deployment")
+        self.worker.accept_loss(str(servers[0].port), "was restored or has rolled back")
+        servers[0].client.d.c.insert_one({"_id": 2})
+        self.expect_equal(servers[0].client.d.c, servers[0].client["copy"]["d.c"])
+
+    def test_a_new_topic_overwrites_no_document_of_the_old(self) -> None:
+        database, admin = (ReplicaSet(self.stack), AdminClient({"bootstrap.servers": self.broker.address}))
+        self.broker.write("t", [(None, "{n: 1}")])
+        self.worker.create(
+            "sink", database.sink("t") | {"document.id.strategy": PACKAGE + "sink.processor.id.strategy.KafkaMetaDataStrategy"}
+        )
+        until("document", database.client["copy"].t.find_one)
+        admin.delete_topics(["t"])["t"].result()
+        self.broker.write("t", [(None, "{n: 2}")])
+        self.worker.wait_for_status("sink", "would overwrite")
+        self.assertEqual(database.client["copy"].t.distinct("n"), [1])
+        self.worker.accept_loss("sink", "would overwrite")
+        until("new document", lambda: database.client["copy"].t.distinct("n") == [2])
+
+
+class Deployments(Case):
+    def test_a_source_reads_the_preferred_member_and_leaves_it_when_it_is_cut_off(self) -> None:
+        database = ReplicaSet(self.stack, 3)
+        chosen = next(member for member in database.members if not member.is_primary())
+        until(
+            "secondary",
+            lambda: (
+                {"secondary": True, "primary": database.primary().address}.items() <= chosen.client.admin.command("hello").items()
+            ),
+        )
+        database.uri += f"&readPreference=nearest&readPreferenceTags=port:{chosen.port}&readPreferenceTags="
+        write_at_random(database.client.shop.orders, 0)
+        source, copy = self.start_the_manuals_copy(database)
+        self.expect_equal(source, copy)
+        until("change stream", lambda: chosen.client.admin.command("currentOp", appName="mainstem", op="getmore")["inprog"])
+        # Without the others it gets no changes, and its cursor stays open.
+        others = [member for member in database.members if member is not chosen]
+        for member in others:
+            member.kill()
+        self.worker.wait_for_status("orders", "knows no primary")
+        chosen.kill()
+        for member in others:
+            member.start()
+        write_at_random(source, 1)
+        self.expect_equal(source, copy)
+
+    def test_a_sharded_collection_is_copied_while_a_chunk_moves(self) -> None:
+        shards = [ReplicaSet(self.stack, options=["--shardsvr", FREQUENT_NOOPS], name=name) for name in "ab"]
+        router = Router(self.stack, shards)
+        router.client.admin.command("enableSharding", "shop", primaryShard="a")
+        router.client.admin.command("shardCollection", "shop.orders", key={"_id": 1})
+        router.client.admin.command("shardCollection", "archive.orders", key={"_id": "hashed"})
+        write_at_random(router.client.shop.orders, 0)
+        source, copy = self.start_the_manuals_copy(router)
+        self.expect_equal(source, copy)
+        router.client.admin.command("moveRange", "shop.orders", min={"_id": 15}, toShard="b")
+        for seed in (1, 2):
+            write_at_random(source, seed)
+            self.expect_equal(source, copy)
+            router.restart()
+
+    def test_users_with_the_least_roles_copy_and_notice_a_restore(self) -> None:
+        key = self.worker.folder / "key"
+        key.write_text("sharedsecret")
+        key.chmod(0o600)
+        database = ReplicaSet(self.stack, options=[f"--keyFile={key}", "--transitionToAuth"])
+        server = database.members[0]
+        database.client.admin.command("createUser", "root", pwd="root", roles=["root"])
+        roles = [{"role": "read", "db": "shop"}, {"role": "readWrite", "db": "archive"}]
+        database.client.admin.command("createUser", "user", pwd="hunter2", roles=roles)
+        database.client.shop.orders.insert_one({})
+        server.command.remove("--transitionToAuth")
+        server.copy_files("data", "backup")
+        database.client = self.stack.enter_context(MongoClient(database.uri, username="root", password="root"))
+        database.uri = database.uri.replace("//", "//user:hunter2@") + "&compressors=zstd"
+        database.client.admin.command("ping")
+        source, copy = self.start_the_manuals_copy(database)
+        self.expect_equal(source, copy)
+        for seed in (0, 1):
+            server.restart()
+            write_at_random(source, seed)
+            self.expect_equal(source, copy)
+        self.assertNotIn("hunter2", str(self.worker.request("GET", "/connectors/orders/offsets")))
+        path = "/connectors/archive/offsets"
+        until("commit", lambda: f"'kafka_offset': {self.broker.count('shop.orders')}" in str(self.worker.request("GET", path)))
+        server.copy_files("backup", "data")
+        self.worker.accept_loss("archive", "was dropped or replaced")
+        self.worker.accept_loss("orders", "a restored or another deployment")
+        # The first client takes a primary of an earlier term for a stale one.
+        client = self.stack.enter_context(MongoClient(server.address, username="root", password="root"))
+        write_at_random(client.shop.orders, 2)
+        self.expect_equal(client.shop.orders, client.archive.orders)

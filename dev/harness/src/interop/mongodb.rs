@@ -12,8 +12,8 @@ use std::{ffi::OsString, process::Command, time::Duration};
 const SERVER: &str = "mongodb=8.3.7";
 const PYMONGO: &str = "pymongo==4.20.0";
 const ORIGINALS: [(&str, &str, &str); 2] = [
-    ("org.mongodb.kafka", "mongo-kafka-connect", "3.0.1"),
-    ("io.debezium", "debezium-connector-mongodb", super::capture::DEBEZIUM),
+    ("org.mongodb.kafka", "mongo-kafka-connect", "2.0.1"),
+    ("io.debezium", "debezium-connector-mongodb", "3.6.1.Final"),
 ];
 const TIMEOUT: Duration = Duration::from_secs(1800);
 const NO_SERVER: &str = "there is no micromamba to install MongoDB";
@@ -32,6 +32,13 @@ pub(super) fn run_faults(session: &mut Session<'_>) -> Result<()> {
         "test_replication.Faults",
         Vec::new(),
     )?;
+    check(
+        session,
+        "secondaries, shards and users with few roles",
+        "test_replication.Deployments",
+        Vec::new(),
+    )?;
+    check(session, "compression, drops, large events and unusual documents", "test_cases", Vec::new())?;
     let Some(environment) = install(session.tools)? else { return Ok(()) };
     let program = built::program("worker")?;
     built::check_tests(
