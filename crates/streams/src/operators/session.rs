@@ -188,7 +188,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
         if self.extends_in_place
             && let (Some((index, changed)), Some(value)) = (&mut changed, &value)
             && changed.extend_session(context.engine, *index, (gap, first_open), |old| {
-                self.fold.add_to(&key, value, old)
+                self.fold.add_to(&key, value, old);
             })?
         {
             self.key_buffer = key_buffer;

@@ -305,7 +305,7 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TimeWindowed<K, V, A> {
             if let Some(value) = value.as_ref().filter(|_| starts.0 > last_closed) {
                 let first = || fold.add(&key, value.clone(), None);
                 if changed.add_to_slice(context.engine, (index, starts), first, |old| {
-                    fold.add_to(&key, value, old)
+                    fold.add_to(&key, value, old);
                 })? {
                     return Ok(());
                 }
