@@ -42,7 +42,7 @@ pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> 
             session.settings().all().for_each(|(name, value)| rows.add(&[&name, &value]));
         }
         "pg_stat_activity" => {
-            context.database.sessions()?.iter().for_each(|it| it.add_activity(session, rows))
+            context.database.sessions()?.iter().for_each(|it| it.add_activity(session, rows));
         }
         "pg_timezone_names" => {
             rows.columns("name abbrev utc_offset is_dst");
