@@ -55,11 +55,8 @@ impl Supervisor {
                     }
                 }
                 Ok(()) if failures > 0 => {
-                    if schedule.is_due(
-                        Instant::now(),
-                        name,
-                        self.shared.restarts_as_written(&connector.config),
-                    ) {
+                    let restarts = self.shared.restarts_as_written(&connector.config);
+                    if schedule.is_due(Instant::now(), name, restarts) {
                         self.act(Method::POST, name, "/restart?includeTasks=true&onlyFailed=true").await;
                     }
                 }

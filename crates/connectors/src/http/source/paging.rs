@@ -228,10 +228,10 @@ impl Paging {
                 }
                 Mode::Chain(_) => (notice, warning) = follow_chain(&page.offsets, &mut end),
                 Mode::PageNumber => {
-                    notice = (page.is_repeated && from.offset == self.initial).then_some(SAME_PAGE)
+                    notice = (page.is_repeated && from.offset == self.initial).then_some(SAME_PAGE);
                 }
                 _ if page.next.as_ref() == Some(&from.offset) && page.checksums == from.seen => {
-                    notice = Some(SAME_PAGE)
+                    notice = Some(SAME_PAGE);
                 }
                 _ => notice = (page.lacks_cursor && from.offset == self.initial).then_some(NO_CURSOR),
             }
