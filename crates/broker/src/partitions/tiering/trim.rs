@@ -10,6 +10,7 @@ use tier::{Entry, Error, Manifest, Pending, policy::Retention};
 const ROUND_BYTES: u64 = 2 * super::upload::COMMIT_BYTES;
 
 /// What a replica wants to delete.
+#[derive(Clone, Copy)]
 pub(super) struct Trim<'a> {
     pub leader_epoch: LeaderEpoch,
     pub segments: &'a [SegmentFacts],
