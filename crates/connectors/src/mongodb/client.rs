@@ -333,7 +333,7 @@ async fn handshake(address: String, uri: &Uri, tls: Option<&TlsConnector>) -> Re
     let client =
         Document::of("application", Document::of("name", uri.option("appname").unwrap_or("mainstem")))
             .with("driver", Document::of("name", "mainstem").with("version", env!("CARGO_PKG_VERSION")))
-            .with("os", Document::of("type", std::env::consts::OS));
+            .with("os", Document::of("type", "unknown"));
     let mut request = Request::admin("isMaster").with("client", client);
     if !uri.user.is_empty() {
         request = request.with("saslSupportedMechs", format!("{}.{}", login::source(uri), uri.user));
