@@ -82,7 +82,8 @@ class Quick(Case):
 
     def test_all_types_are_copied_through_an_election(self) -> None:
         database = ReplicaSet(self.stack, 3)
-        until("write", lambda: database.client.shop.orders.replace_one({}, all_types(), upsert=True))
+        orders = database.client.shop.orders
+        until("write", lambda: orders.count_documents({}) or orders.insert_one(all_types()))
         source, copy = self.start_the_manuals_copy(database)
         self.expect_equal(source, copy)
         write_at_random(source, 0)
