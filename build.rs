@@ -4,6 +4,9 @@ use std::{env, fs, io, path::PathBuf, process::Command};
 
 /// Generic code has many identical functions. LLD, which rustup's Rust uses on x86-64, merges them. GNU's linker refuses the option.
 const FOLD_IDENTICAL_CODE: &str = "-Wl,--icf=all";
+/// Lets LLD merge identical read-only data too, as Microsoft's linker does. Two immutable statics with the same content can then
+/// have the same address, so no code may tell such statics apart by it.
+const FOLD_IDENTICAL_DATA: &str = "-Wl,--ignore-data-address-equality";
 /// A relocation takes a few bits instead of 24 bytes. The program then starts only with glibc 2.36 or later.
 const PACK_RELOCATIONS: &str = "-Wl,-z,pack-relative-relocs";
 
@@ -13,7 +16,7 @@ fn main() {
     if variable("PROFILE") != "release" || target != variable("HOST") || !target.ends_with("linux-gnu") {
         return;
     }
-    for option in [FOLD_IDENTICAL_CODE, PACK_RELOCATIONS] {
+    for option in [FOLD_IDENTICAL_CODE, FOLD_IDENTICAL_DATA, PACK_RELOCATIONS] {
         if is_supported(option).unwrap_or(false) {
             println!("cargo::rustc-link-arg-bins={option}");
         }
