@@ -7,7 +7,7 @@
 use crate::{
     Error, Result,
     config_def::{Config, Settings, with_prefix},
-    settings::clients::{ClientType, default_batch_size, is_client_setting},
+    settings::clients::{ClientType, is_client_setting},
 };
 use base::CollectOrdered;
 use client::{
@@ -111,7 +111,6 @@ impl Clients {
         let mut config = client::Config::new(Vec::new());
         let mut own =
             producer::Config { max_block: Duration::MAX, delivery_timeout: Duration::MAX, ..defaults };
-        own.batch_size = default_batch_size(connector).unwrap_or(own.batch_size);
         warn(properties.apply_to_producer(&mut config, &mut own))?;
         Ok((self.connect(config, is_own.then_some("connector-producer")).await?, own))
     }

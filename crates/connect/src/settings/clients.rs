@@ -2,7 +2,7 @@
 
 use crate::{
     Result,
-    config_def::{Policy, Settings, tolerates_errors},
+    config_def::{Policy, Settings},
 };
 use client::{
     consumer, producer,
@@ -95,11 +95,4 @@ pub(crate) fn is_client_setting(key: &str) -> bool {
     key != "group.id"
         && (Properties::known_keys().binary_search(&key).is_ok()
             || admin_policy().obeyed().any(|alias| alias == key))
-}
-
-/// Returns the default of the producer's `batch.size`, if a connector has its own. The JDBC source sends whole tables, and Kafka's default
-/// holds about 20 of its rows. A broker refuses a batch as a whole, so a connector that skips refused records keeps small ones.
-pub(crate) fn default_batch_size(connector: &Settings) -> Option<usize> {
-    let reads_tables = connector.get("connector.class")?.contains("JdbcSource");
-    (reads_tables && !tolerates_errors(connector)).then_some(256 << 10)
 }
