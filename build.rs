@@ -4,9 +4,10 @@ use std::{env, fs, io, path::PathBuf, process::Command};
 
 /// Generic code has many identical functions. LLD, which rustup's Rust uses on x86-64, merges them. GNU's linker refuses the option.
 const FOLD_IDENTICAL_CODE: &str = "-Wl,--icf=all";
-/// Lets LLD merge identical read-only data too, as Microsoft's linker does. Two immutable statics with the same content can then
-/// have the same address, so no code may tell such statics apart by it.
-const FOLD_IDENTICAL_DATA: &str = "-Wl,--ignore-data-address-equality";
+/// Lets LLD merge identical read-only data too, mostly exception tables and constants. Immutable statics with the same content then
+/// have one address. mimalloc tells two of its own apart by address, so one is kept. After updating dependencies, look for further
+/// such pairs: `nm --numeric-sort` shows them in a build with symbols.
+const FOLD_IDENTICAL_DATA: &str = "-Wl,--ignore-data-address-equality,--keep-unique=_mi_theap_empty_wrong";
 /// A relocation takes a few bits instead of 24 bytes. The program then starts only with glibc 2.36 or later.
 const PACK_RELOCATIONS: &str = "-Wl,-z,pack-relative-relocs";
 
