@@ -4,8 +4,8 @@ use super::{
     plan::Plan,
     rows::{convert::Row, evolve::Evolution, members},
     spec::{
+        column::Type,
         metadata::{Definition, MAX_SNAPSHOT_AGE},
-        types::Type,
     },
     upserts::Ids,
 };

@@ -4,9 +4,9 @@ use super::{
     scan::Deletes,
     spec::{
         bounds::Bounds,
+        column::{Column, Type, decimal_size, unscaled},
         manifest::{Content, ContentFile, Metrics, PARQUET, encode_details},
         partition::Partition,
-        types::{Column, Type, decimal_size, unscaled},
     },
     table::Table,
 };

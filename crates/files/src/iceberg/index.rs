@@ -7,8 +7,8 @@ use super::{
     scan,
     spec::{
         bounds::to_stable_bytes,
+        column::Column,
         manifest::{Content, ContentFile},
-        types::Column,
     },
     table::Table,
 };

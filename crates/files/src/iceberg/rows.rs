@@ -5,7 +5,7 @@ pub(super) mod convert;
 pub(super) mod evolve;
 mod scalar;
 
-use super::spec::types::Column;
+use super::spec::column::Column;
 use schema::data::{Kind, Text, Value, View};
 
 /// How the fields of records meet the columns.

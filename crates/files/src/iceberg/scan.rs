@@ -3,8 +3,8 @@
 use super::{
     data_file::delete_schema,
     spec::{
+        column::{Column, Type},
         manifest::{Content, ContentFile},
-        types::{Column, Type},
     },
     storage::{read_all, unreadable},
     table::Table,

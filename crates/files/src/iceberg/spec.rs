@@ -3,10 +3,10 @@
 //! Source: the Iceberg table specification, versions 2 and 3.
 
 pub(super) mod bounds;
+pub(super) mod column;
 pub(super) mod manifest;
 pub(super) mod metadata;
 pub(super) mod partition;
-pub(super) mod types;
 
 use connect_api::Error;
 use serde_json::Value as Json;

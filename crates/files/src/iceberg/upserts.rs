@@ -8,9 +8,9 @@ use super::{
     scan::{self, Deletes},
     spec::{
         bounds::detached,
+        column::{Column, Type},
         manifest::ContentFile,
         partition::Partition,
-        types::{Column, Type},
     },
     table::Table,
 };

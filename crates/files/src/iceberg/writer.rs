@@ -13,7 +13,7 @@ use super::{
         evolve::Evolution,
     },
     snapshot::{self, Draft},
-    spec::{manifest::Content, types::Type},
+    spec::{column::Type, manifest::Content},
     table::{ATTEMPTS, Table},
     upkeep::Upkeep,
     upserts::{Ids, Upserts},

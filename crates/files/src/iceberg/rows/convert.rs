@@ -3,7 +3,7 @@
 use super::{Rules, members, part, scalar};
 use crate::{
     format::{excerpt, or_default},
-    iceberg::spec::types::{Column, Type},
+    iceberg::spec::column::{Column, Type},
 };
 use connect_api::placeholder::is_placeholder;
 use schema::data::{Text, Value, View};

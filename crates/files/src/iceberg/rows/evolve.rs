@@ -3,7 +3,7 @@
 use super::{Rules, debezium_name, members, part, scalar};
 use crate::{
     format::{DECIMAL_PRECISION, excerpt},
-    iceberg::spec::types::{Column, MAX_PRECISION, Type},
+    iceberg::spec::column::{Column, MAX_PRECISION, Type},
 };
 use schema::data::{Kind, Logical, Text, Value, View};
 use std::collections::BTreeMap;

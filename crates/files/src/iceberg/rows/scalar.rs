@@ -4,8 +4,8 @@ use super::debezium_name;
 use crate::{
     format::json::to_text,
     iceberg::spec::{
+        column::{MAX_SOURCE_SCALE, Type},
         partition::MICROS_PER_DAY,
-        types::{MAX_SOURCE_SCALE, Type},
     },
 };
 use base64::{Engine, prelude::BASE64_STANDARD};

@@ -1,6 +1,6 @@
 //! The counts and bounds of a column, by which readers skip files. A bound that is too tight hides rows.
 
-use super::types::Type;
+use super::column::Type;
 use schema::data::Value;
 use std::cmp::Ordering;
 

@@ -2,10 +2,10 @@
 
 use super::{
     bounds::{Bounds, detached},
+    column::{Type, decimal_size, unscaled},
     invalid,
     metadata::Metadata,
     partition::{Field, Partition, Spec},
-    types::{Type, decimal_size, unscaled},
 };
 use crate::format::avro::{container, read_long, write_bytes, write_long};
 use connect_api::Result;

@@ -1,10 +1,10 @@
 //! A table's metadata. It stays JSON, so that a commit keeps what other writers have added.
 
 use super::{
+    column::Type,
     id, invalid, items,
     partition::{FIRST_FIELD_ID, Spec},
     text,
-    types::Type,
 };
 use base::{ColdSort, CollectOrdered};
 use connect_api::{Error, Result, config_def::Settings};

@@ -2,8 +2,8 @@
 
 use super::{
     bounds::{prefix, to_stable_bytes},
+    column::{Type, unscaled},
     id, invalid, items, text,
-    types::{Type, unscaled},
 };
 use connect_api::{Error, Result};
 use schema::data::{Decimal, Value};

@@ -1,4 +1,4 @@
-//! Iceberg's types, in JSON and in Parquet.
+//! Iceberg's columns and their types, in JSON and in Parquet.
 //!
 //! A value of a row has one form for each type: a date is `Int32`, times and timestamps are `Int64` in microseconds, a UUID is
 //! `Bytes`, and a decimal has the scale of its column.
