@@ -168,10 +168,10 @@ fn in_url(value: &str) -> Vec<HiddenRange<'_>> {
     let is_address = !value.trim().contains(char::is_whitespace);
     let rest = &value[start..];
     let mut hidden = Vec::new();
-    // These have a colon before their parameters. Like SQL Server, they have no login before the host.
+    // These have a colon before their parameters. As with SQL Server, an `@` in a parameter ends no login.
     let has_colon = ["jdbc:db2:", "jdbc:informix"].iter().any(|start| value.starts_with(start));
     let authority = if has_colon || value.starts_with("jdbc:sqlserver:") {
-        ""
+        authority(rest.split([';', '=']).next().unwrap_or(rest), false)
     } else {
         authority(rest, is_oracle || is_address && value.starts_with("jdbc:"))
     };
@@ -187,7 +187,8 @@ fn in_url(value: &str) -> Vec<HiddenRange<'_>> {
     let host = authority.rfind('@').unwrap_or(0);
     // Some forget the `?` before the parameters.
     let question = rest[host..].find(['?', ';', '&']).map(|found| host + found);
-    let colon = rest.split_once('=').filter(|_| has_colon).and_then(|(before, _)| before.rfind(':'));
+    let colon =
+        rest.split_once('=').filter(|_| has_colon && host == 0).and_then(|(before, _)| before.rfind(':'));
     let Some(question) = colon.or(question) else { return hidden };
     let separator = if rest[question..].starts_with([';', ':']) { ';' } else { '&' };
     let mut place = start + question + 1;
@@ -295,6 +296,7 @@ mod tests {
             "jdbc:oracle:thin:ada/tiger@(DESCRIPTION = (ADDRESS = (HOST = db)))",
             "jdbc:db2://db:50000/shop:password=tiger;user=ada;",
             "jdbc:sqlserver://db:1433;user=ada;password=tiger",
+            "jdbc:sqlserver://ada:tiger@db:1433",
         ] {
             let known = settings(&[("connection.url", &url.replace("tiger", "ti@ger"))]);
             let mut shown = hide(None, &known);
