@@ -562,6 +562,8 @@ def the_http_source_reads_datasette_through_kills_and_edits(workers: Workers) ->
                     "-m",
                     "datasette",
                     str(folder / "shop.db"),
+                    # After its default of a second, it responds with 400.
+                    *("--setting", "sql_time_limit_ms", "60000"),
                     "-p",
                     str(port),
                 ],

@@ -140,6 +140,8 @@ class ReplicaSet:
         timing = {"electionTimeoutMillis": 5000, "heartbeatIntervalMillis": 500}
         self.members[0].client.admin.command("replSetInitiate", {"_id": self.name, "members": members, "settings": timing})
         until("primary", lambda: any(member.is_primary() for member in self.members))
+        # A member in its initial sync waits for a killed source, and acknowledges no write meanwhile.
+        until("initial sync", lambda: all(it.is_primary() or it.client.admin.command("hello")["secondary"] for it in self.members))
 
     def primary(self) -> Mongod:
         address = self.client.admin.command("hello")["me"]
