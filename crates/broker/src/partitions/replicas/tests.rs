@@ -359,7 +359,8 @@ async fn one_more_record_helps_if_the_last_one_is_damaged() {
     nodes.tell(&[2], vec![elected.into()]).await;
     assert_eq!(produce(&mut wire, 1, "b"), ErrorCode::NONE);
     eventually("the follower is in sync", || (nodes.isr(1) == [1, 2]).then_some(()));
-    assert_eq!(nodes.log(2).log_end_offset(), Offset(2));
+    // With acks=1, the follower can join before it has the new record.
+    eventually("the follower has the record", || (nodes.log(2).log_end_offset() == Offset(2)).then_some(()));
 }
 
 #[tokio::test(flavor = "multi_thread")]
