@@ -12,8 +12,8 @@ use web::Method;
 #[derive(Debug, Args)]
 #[command(before_help = "Examples:
   mainstem connect iceberg clicks --format json --warehouse /data/lake
-  mainstem connect iceberg shop.public.orders --format connect-json --upsert --warehouse s3://lake/tables
-  mainstem connect iceberg clicks --format avro --catalog http://localhost:8181 --table web.clicks")]
+  mainstem connect iceberg orders --format avro --upsert --warehouse s3://lake
+  mainstem connect iceberg clicks --format avro --catalog http://localhost:8181")]
 pub(crate) struct Arguments {
     /// Name of the topic.
     topic: String,
