@@ -10,6 +10,7 @@ import subprocess
 import tempfile
 import time
 import unittest
+import urllib.error
 import urllib.request
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
@@ -82,8 +83,12 @@ def folder() -> Path:
 
 
 def free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return listener.getsockname()[1]
+    """The port stays bound, so that no other process gets it. On Linux, a server with SO_REUSEADDR can still listen there."""
+    holder = socket.socket()
+    atexit.register(holder.close)
+    holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    holder.bind(("127.0.0.1", 0))
+    return holder.getsockname()[1]
 
 
 def until(condition: Callable[[], object]) -> None:
@@ -96,6 +101,11 @@ def until(condition: Callable[[], object]) -> None:
 def is_listening(port: int) -> bool:
     with socket.socket() as probe:
         return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+def metric(url: str, name: str) -> float:
+    with urllib.request.urlopen(url + "/metrics") as response:
+        return sum(float(line.split()[-1]) for line in response.read().decode().splitlines() if line.startswith(name))
 
 
 @dataclass
@@ -134,9 +144,15 @@ class Dev(Server):
     def create(self, kind: str, name: str, columns: str, partitions: int = 3, more: str = "") -> None:
         self.query(f"CREATE {kind} {name} ({columns}) WITH (KAFKA_TOPIC='{name}', FORMAT='JSON', PARTITIONS={partitions}{more})")
 
+    def is_healthy(self) -> bool:
+        try:
+            with urllib.request.urlopen(self.addresses["sql"] + "/healthcheck") as response:
+                return json.load(response)["isHealthy"]
+        except urllib.error.HTTPError:
+            return False
+
     def metric(self, name: str) -> float:
-        with urllib.request.urlopen(self.addresses["sql"] + "/metrics") as response:
-            return sum(float(line.split()[-1]) for line in response.read().decode().splitlines() if line.startswith(name))
+        return metric(self.addresses["sql"], name)
 
 
 def start_postgres() -> Server:

@@ -5,6 +5,7 @@ use crate::{
     format,
 };
 use base::{LeaderEpoch, NodeId, Offset, TopicId};
+use bucket::Pending;
 use bytes::Bytes;
 use host::threads::Threads;
 use planted::StorageBug;
@@ -36,6 +37,12 @@ pub struct LogCut {
     pub tiered: Option<Arc<tier::Manifest>>,
 }
 
+/// Limits the rate of uploads.
+pub trait Throttle: std::fmt::Debug + Send + Sync {
+    /// Waits until so many bytes may be sent.
+    fn admit(&mut self, bytes: u64) -> Pending<'_, ()>;
+}
+
 /// Uploads a broker's part of each restore point.
 #[derive(Debug)]
 pub struct Uploader {
@@ -51,6 +58,7 @@ pub struct Uploader {
     unconfirmed: BTreeSet<ObjectId>,
     writes: VecDeque<JoinHandle<Result<ObjectId, Error>>>,
     shared: Option<(ObjectId, Vec<u8>)>,
+    throttle: Option<Box<dyn Throttle>>,
 }
 
 /// Consecutive batches of a log.
@@ -76,7 +84,14 @@ impl Uploader {
             unconfirmed: BTreeSet::new(),
             writes: VecDeque::new(),
             shared: None,
+            throttle: None,
         }
+    }
+
+    /// Limits the rate at which it uploads records.
+    #[must_use]
+    pub fn with_throttle(self, throttle: Box<dyn Throttle>) -> Self {
+        Self { throttle: Some(throttle), ..self }
     }
 
     /// Copies logs for the point with this number, and returns their index. `retained` is the time from the oldest point that is wanted until
@@ -181,6 +196,9 @@ impl Uploader {
                 self.copy_of(cut).end = cut.end;
                 return Ok(true);
             }
+            if let Some(throttle) = &mut self.throttle {
+                throttle.admit(piece.bytes.len() as u64).await;
+            }
             let chunk = self.store(piece, shared_ms);
             let copy = self.copy_of(cut);
             copy.chunks.push(chunk);
@@ -196,7 +214,7 @@ impl Uploader {
 
     fn store(&mut self, piece: Piece, shared_ms: Option<i64>) -> Chunk {
         let Piece { bytes, end, last_header_crc, .. } = piece;
-        let (size, crc) = (bytes.len() as u32, format::crc(&bytes));
+        let (size, crc) = (bytes.len() as u32, tier::crc32c(&bytes));
         let chunk = |object, position| Chunk { object, position, size, crc, last_header_crc, end, shared_ms };
         if shared_ms.is_none() {
             let object = self.new_object();
@@ -266,7 +284,7 @@ fn read_piece(pin: &LogPin, read: Read) -> Result<Piece, storage::Error> {
             let batch = batch.map_err(|error| storage::Error::InvalidBatch(Arc::new(error)))?;
             piece.has_gaps |= batch.base_offset > piece.end || batch.record_count <= batch.last_offset_delta;
             (piece.end, piece.last_header_crc) =
-                (batch.next_offset(), format::crc(&batch.bytes()[..HEADER_LEN]));
+                (batch.next_offset(), tier::crc32c(&batch.bytes()[..HEADER_LEN]));
         }
         match piece.bytes.is_empty() {
             true => piece.bytes = found.into(),

@@ -4,6 +4,7 @@
 //! - A request that is wrong gets 400, or 404 if it names something unknown, where Kafka Connect fails with 500.
 //! - Passwords are shown as `[hidden]`. In a new configuration, `[hidden]` stands for the known password.
 //! - `GET /metrics` has the worker's metrics for Prometheus.
+//! - It can include the connectors of Apache Kafka's worker; see `java`.
 //!
 //! A page in a browser must not control a worker on the same machine. So `web` checks `Host` and `Origin`, and bodies must be
 //! `application/json`, which browsers send to other sites only with permission.
@@ -12,6 +13,8 @@
 mod api;
 mod connectors;
 mod group;
+mod iceberg;
+mod java;
 mod loggers;
 mod modules;
 mod owners;
@@ -72,7 +75,7 @@ fn routes(has_admin: bool) -> Routes<Api> {
         .get("/health", Need::Nothing, endpoint(health))
         .get("/metrics", Need::Cluster(Operation::Describe), endpoint(metrics));
     let routes = plugins::add_routes(group::add_routes(connectors::add_routes(routes)));
-    let routes = modules::add_routes(routes);
+    let routes = iceberg::add_routes(modules::add_routes(routes));
     if has_admin { loggers::add_routes(routes) } else { routes }
 }
 

@@ -17,23 +17,27 @@ pub mod fuzz;
 mod incremental;
 mod mask;
 mod mysql;
-mod names;
+pub(crate) mod names;
 mod postgres;
 mod reader;
 mod report;
 mod scan;
 mod settings;
-mod signals;
+pub(crate) mod signals;
 mod snapshot;
 mod table;
 mod table_set;
 mod task;
 
+pub(crate) use connect_api::placeholder::is_placeholder;
 use connect_api::plugin::ConnectorPlugin;
-pub(crate) use database::Operation;
-pub(crate) use field::parse_iso_timestamp;
-pub(crate) use field::placeholder::is_placeholder;
+pub(crate) use database::{Operation, now};
+pub(crate) use events::{context_headers, times};
+pub(crate) use field::{named, parse_iso_timestamp, structure};
 use flavor::Flavor;
+pub(crate) use flavor::common_source_fields;
+pub(crate) use settings::{adjustment, common_policy};
+pub(crate) use table::transaction_block;
 
 /// Returns the connector for PostgreSQL.
 pub fn postgres() -> ConnectorPlugin {

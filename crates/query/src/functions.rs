@@ -7,6 +7,7 @@ mod array;
 mod date_part;
 mod json;
 mod json_edit;
+pub(crate) mod json_records;
 mod logarithm;
 mod math;
 mod number_format;
@@ -30,7 +31,7 @@ use std::{
 };
 
 /// The values of a function that returns rows. It stays at its end.
-pub(crate) type Series = Box<dyn Iterator<Item = Value> + Send>;
+pub(crate) type Series = Box<dyn Iterator<Item = Result<Value>> + Send>;
 type Scalar = fn(&Call<'_>) -> Result<Value>;
 type Entries = &'static [(&'static str, Body)];
 
@@ -39,7 +40,7 @@ pub(crate) enum Body {
     /// The result is NULL if an argument is. With `setof`, it is an array of the rows.
     Strict(Scalar),
     /// It is also called with NULL.
-    Total(Scalar),
+    CalledOnNull(Scalar),
     /// Makes its rows one at a time.
     Generator(fn(&Call<'_>) -> Result<Series>),
     Aggregate(aggregate::Aggregate),
@@ -143,7 +144,7 @@ impl Function {
                 let (names, rest) = signature.split_once('(').expect("a signature has parameters");
                 let (list, result) = rest.split_once(") ").expect("a signature has a result");
                 let parameters: Vec<_> = list.split_terminator(", ").map(pattern).collect();
-                let most = if list.contains("...") { usize::MAX } else { parameters.len() };
+                let max_arguments = if list.contains("...") { usize::MAX } else { parameters.len() };
                 let columns = result
                     .trim_start_matches("setof ")
                     .split(", ")
@@ -153,7 +154,7 @@ impl Function {
                     functions.push(Arc::new(Self {
                         name: name.replace('T', kind),
                         parameters: parameters.clone(),
-                        arity: parameters.len() - list.matches('?').count()..=most,
+                        arity: parameters.len() - list.matches('?').count()..=max_arguments,
                         results: results.clone(),
                         returns_rows: result.starts_with("setof "),
                         body: body.clone(),
@@ -179,7 +180,14 @@ impl Function {
     pub(crate) fn is_volatile(&self) -> bool {
         matches!(
             self.name.as_str(),
-            "random" | "gen_random_uuid" | "uuid" | "set_config" | "pg_sleep" | "pg_cancel_backend"
+            "random"
+                | "gen_random_uuid"
+                | "uuid"
+                | "set_config"
+                | "pg_sleep"
+                | "pg_cancel_backend"
+                | "pg_terminate_backend"
+                | "clock_timestamp"
         )
     }
 
@@ -194,7 +202,7 @@ impl Function {
         )?;
         match &self.body {
             Body::Strict(_) | Body::Generator(_) if call.has_null() => Ok(Value::Null),
-            Body::Strict(body) | Body::Total(body) => body(call),
+            Body::Strict(body) | Body::CalledOnNull(body) => body(call),
             Body::External => call.session.environment.call(&self.name, call.arguments),
             Body::Streaming(program) => streaming::run(program, call),
             Body::Generator(_) | Body::Aggregate(_) | Body::Window(_) => {
@@ -219,7 +227,7 @@ impl Function {
             };
             *row = Value::Record(self.results.iter().zip(row.items()).map(field).collect());
         }
-        Ok(Box::new(rows.into_iter()))
+        Ok(Box::new(rows.into_iter().map(Ok)))
     }
 }
 

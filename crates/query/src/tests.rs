@@ -16,6 +16,7 @@ use std::{
 struct Numbers {
     scans: Mutex<Vec<String>>,
     checks: AtomicUsize,
+    is_canceled: bool,
 }
 
 impl Catalog for Numbers {
@@ -24,6 +25,10 @@ impl Catalog for Numbers {
         Ok((name == "t").then(|| {
             Arc::new(Table { oid: 1, schema: "public".into(), name: name.into(), columns, key: Vec::new() })
         }))
+    }
+
+    fn check_planning(&self) -> Result<()> {
+        if self.is_canceled { Err(Error::new(SqlState::QUERY_CANCELED, "canceled")) } else { Ok(()) }
     }
 
     fn functions(&self, _: &str) -> Vec<&'static str> {
@@ -284,6 +289,81 @@ fn only_the_keys_of_structs_ignore_case() {
     };
     assert!(has_key("STRUCT<zipCode INT>", Datum::Struct([Datum::Int32(1)].into())));
     assert!(!has_key("MAP<STRING, INT>", Datum::Map([(Datum::string("zipcode"), Datum::Int32(1))].into())));
+}
+
+#[test]
+fn dissimilar_records_are_shown_but_not_compared() {
+    check("select row(1) union all select row(2::int8)", "(2)");
+    check("select row(1) union select row(1)", "(1)");
+    check("select row(1) union select row(1::int8)", "42804");
+    check("select row(row(1)) except select row(row(1::int8))", "42804");
+    check("select distinct row(r) from (values (row(1)), (null), (row(1::int8))) v(r)", "42804");
+    check("select array[row(1)] = array[row(1::int8)]", "42804");
+    check("select array_position(array[row(1)], row(1::int8))", "42804");
+}
+
+#[test]
+fn a_struct_ignores_case_after_it_is_changed_or_nested() {
+    use schema::data::Value as Datum;
+    let kind = sql_plan::text::parse_type("STRUCT<zipCode INT>").unwrap();
+    let address = Value::from_sql(Datum::Struct([Datum::Int32(1)].into()), &kind);
+    for expression in [
+        "$1 - 'x'",
+        "$1 #- '{x}'",
+        "$1 || '{}'",
+        r#"'{"zipCode":2}' || $1"#,
+        "jsonb_strip_nulls($1)",
+        "jsonb_set($1, '{x}', '2')",
+        "to_jsonb($1)",
+        "to_jsonb(row($1)) -> 'f1'",
+        "jsonb_agg($1) -> 0",
+        "jsonb_build_object('a', $1) -> 'a'",
+    ] {
+        let (sql, numbers) = (format!("select ({expression}) ->> 'zipCode'"), Arc::new(Numbers::default()));
+        let statement = prepare(&sql, &[Type::Jsonb], &*numbers, &options()).unwrap();
+        let mut cursor = statement.execute(vec![address.clone()], numbers, &options()).unwrap();
+        assert_eq!(cursor.next_row().unwrap(), Some(vec![Value::text("1")]), "{sql}");
+    }
+    check(
+        "with recursive r(j) as (select '1'::jsonb union all select jsonb_set('[0]', '{0}', j) from r) table r",
+        "54000",
+    );
+}
+
+#[test]
+fn regular_expressions_see_lines_and_padding() {
+    check(r"select regexp_like(e'\n', '[^x]', 'n')", "f");
+    check(r"select regexp_like(e'\n', '[^x]', 'ns')", "t");
+    check("select regexp_like('aa', '[^]x][^-x]', 'n')", "t");
+    check("select 'a'::char(3) ~ 'a$'", "f");
+}
+
+#[test]
+fn literals_arguments_and_series_lose_nothing() {
+    check("select e'a'\n'\\t\\''", "a\t'");
+    check("select 'a'\n'\\t'", "a\\t");
+    check(r"select array_to_string('{a\  ,b ,c\ }'::text[], '|')", "a |b|c ");
+    check("select make_interval(1, days => 2)", "1 year 2 days");
+    check("select make_interval(days => 1, 2)", "42601");
+    check("select make_interval(days => 1, days => 2)", "42601");
+    check("select generate_series('2000-01-01'::timestamp, 'infinity', '400000 years')", "22008");
+}
+
+#[test]
+fn long_lists_of_characters_and_keys_take_bounded_time() {
+    check("select ltrim(repeat('a', 200000) || 'c', repeat('b', 200000) || 'a')", "c");
+    for test in ["?| array_agg('x'::text)", "?& array_agg(a::text)"] {
+        check(&format!("select jsonb_agg(a::text) {test} from t"), "57014");
+    }
+}
+
+#[test]
+fn planning_notices_a_cancel_request() {
+    let (sql, numbers) = (
+        format!("select {}true", "false or ".repeat(2000)),
+        Numbers { is_canceled: true, ..Numbers::default() },
+    );
+    assert_eq!(prepare(&sql, &[], &numbers, &options()).unwrap_err().code(), SqlState::QUERY_CANCELED);
 }
 
 #[test]

@@ -108,7 +108,7 @@ pub use instance::{
 };
 pub use model::{
     drops::DropReason,
-    error::{BoxError, Decision, Error, ErrorKind, ErrorPolicy, FailedRecord},
+    error::{BoxError, Decision, Error, ErrorKind, ErrorPolicy, FailedRecord, FailedResult},
     ids::{Host, InvalidHost, TaskId},
     record::{Change, Datum, Header, Headers, InputRecord, OutputRecord, Partitioning, Record, StreamRecord},
     serde,
@@ -121,7 +121,9 @@ pub use operators::{
     calls::AsyncProcessor,
     event_time::{EventTimeOperator, MakeOperator, OperatorContext, OperatorError},
     multisets::{MultisetId, Multisets},
+    packed::PackedSerde,
     processor::{Entries, Processor, ProcessorContext, SessionStore, Setup, Store, WindowStore},
+    source_steps::{Shortcut, SourceSteps},
     table_reader::TableReader,
 };
 pub use processing::{

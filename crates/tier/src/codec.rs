@@ -1,5 +1,6 @@
 //! Pure: the encoding of manifests, pages and indexes. Numbers have 64 bits, big-endian. Lists and texts begin with their length.
 use bytes::Bytes;
+use std::ops::Range;
 
 /// A range of an object, and the checksum of its bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -21,6 +22,15 @@ impl Extent {
         }
     }
 
+    pub(crate) fn range(&self) -> Range<u64> {
+        self.position..self.position + u64::from(self.length)
+    }
+
+    /// Returns its part of a whole object, if that matches the checksum.
+    pub(crate) fn within<'a>(&self, object: &'a [u8]) -> Option<&'a [u8]> {
+        object.get(self.position as usize..)?.get(..self.length as usize).filter(|bytes| self.matches(bytes))
+    }
+
     pub(crate) fn matches(&self, bytes: &[u8]) -> bool {
         bytes.len() == self.length as usize && crc32c(bytes) == self.crc
     }
@@ -39,17 +49,19 @@ impl Extent {
     }
 }
 
-fn crc32c(bytes: &[u8]) -> u32 {
+/// Returns the checksum that objects use.
+pub fn crc32c(bytes: &[u8]) -> u32 {
     crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, bytes) as u32
 }
 
 /// Appends a checksum.
-pub(crate) fn seal(mut content: Vec<u8>) -> Bytes {
+pub fn seal(mut content: Vec<u8>) -> Bytes {
     content.extend(crc32c(&content).to_be_bytes());
     content.into()
 }
 
-pub(crate) fn unseal(sealed: &[u8]) -> Option<&[u8]> {
+/// Returns what was given to [`seal`], or `None` if it does not match its checksum.
+pub fn unseal(sealed: &[u8]) -> Option<&[u8]> {
     let (content, crc) = sealed.split_last_chunk()?;
     (crc32c(content) == u32::from_be_bytes(*crc)).then_some(content)
 }

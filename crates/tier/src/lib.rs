@@ -10,6 +10,7 @@
 //!                                 /objects/OFFSET-NUMBER-RANDOM.log   batches, their index, a producer snapshot
 //!                                 /objects/OFFSET-NUMBER-RANDOM.page
 //!                                 /sweeps/TIME                        a manifest by which objects are deleted later
+//!                                 /checked                            the latest objects that were read back
 //! ```
 //!
 //! Invariants:
@@ -26,6 +27,7 @@
 
 mod archive;
 pub mod catalog;
+mod checks;
 mod codec;
 mod error;
 mod manifest;
@@ -37,7 +39,7 @@ mod sweep;
 mod tests;
 
 pub use archive::Archive;
-pub use codec::Extent;
+pub use codec::{Extent, crc32c, seal, unseal};
 pub use error::Error;
 pub use manifest::{Entry, Manifest, Walk};
 pub use object::{BLOCK_BYTES, Block, BlockBatches, Index, ObjectBuilder};

@@ -28,12 +28,15 @@ mod dist;
 mod files;
 mod folder;
 mod functions;
+mod iceberg;
 mod java;
+mod java_worker;
 mod kcat;
 pub mod librdkafka;
 mod million;
 mod mirror;
 mod mixed;
+pub(crate) mod mongodb;
 pub(crate) mod nodes;
 mod page;
 mod pipeline;
@@ -145,6 +148,33 @@ const SUITES: &[Suite] = &[
         run: databases::run_setups,
     },
     Suite {
+        name: "mongodb",
+        about: "a copy from MongoDB to MongoDB, with all types and an election",
+        always: true,
+        needs: &[Need::PythonClient],
+        minutes: 4,
+        waits: false,
+        run: mongodb::run,
+    },
+    Suite {
+        name: "mongodb-faults",
+        about: "the connectors for MongoDB through kills, restores and a lost resume token",
+        always: false,
+        needs: &[Need::PythonClient, Need::Openssl],
+        minutes: 20,
+        waits: false,
+        run: mongodb::run_faults,
+    },
+    Suite {
+        name: "mongodb-originals",
+        about: "the connectors for MongoDB beside MongoDB's and Debezium's jars",
+        always: false,
+        needs: &[Need::PythonClient, Need::KafkaConnect],
+        minutes: 15,
+        waits: false,
+        run: mongodb::run_beside_originals,
+    },
+    Suite {
         name: "capture-debezium",
         about: "change data capture beside Debezium on the same databases; records its events",
         always: false,
@@ -248,6 +278,42 @@ const SUITES: &[Suite] = &[
         minutes: 2,
         waits: true,
         run: backup::run_tiering,
+    },
+    Suite {
+        name: "bucket-outage",
+        about: "tiered storage and backups through ten minutes without their bucket",
+        always: false,
+        needs: &[Need::PythonClient, Need::FileJudges],
+        minutes: 15,
+        waits: true,
+        run: backup::run_outage,
+    },
+    Suite {
+        name: "iceberg",
+        about: "PostgreSQL captured into Iceberg through kills, read by pyiceberg, DuckDB and Java",
+        always: true,
+        needs: &[Need::PythonClient, Need::FileJudges, Need::Iceberg],
+        minutes: 1,
+        waits: true,
+        run: iceberg::run,
+    },
+    Suite {
+        name: "iceberg-long",
+        about: "the same with thirty kills, and with S3, a signed catalog and a silent one",
+        always: false,
+        needs: &[Need::KafkaConnect, Need::PythonClient, Need::FileJudges, Need::Iceberg],
+        minutes: 10,
+        waits: true,
+        run: iceberg::run_long,
+    },
+    Suite {
+        name: "iceberg-speed",
+        about: "the rows per CPU second of the Iceberg sink, beside Apache's",
+        always: false,
+        needs: &[Need::KafkaConnect, Need::PythonClient, Need::FileJudges, Need::Iceberg],
+        minutes: 10,
+        waits: false,
+        run: iceberg::run_speed,
     },
     Suite {
         name: "files",
@@ -383,6 +449,15 @@ const SUITES: &[Suite] = &[
         minutes: 3,
         waits: true,
         run: connect::run,
+    },
+    Suite {
+        name: "java-worker",
+        about: "Apache Kafka's worker behind ours, the HTTP source on Datasette, and Filter beside JsonPath",
+        always: true,
+        needs: &[Need::KafkaConnect, Need::PythonClient, Need::Databases],
+        minutes: 6,
+        waits: true,
+        run: java_worker::run,
     },
     Suite {
         name: "mirror",

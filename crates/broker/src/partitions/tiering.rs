@@ -1,7 +1,7 @@
 //! Tiered storage: the tasks and the cache around the crate `tier`.
 //!
 //! Each replica of a tiered topic has one task. On the leader it is the only writer of the manifest (`leader`, `upload`,
-//! `compaction`). On all replicas it deletes local segments that the manifest covers (`local`). Readers go through a cache (`reader`),
+//! `compaction`). On all replicas it deletes local segments that the manifest covers (`trim`). Readers go through a cache (`reader`),
 //! whose loads run on a thread of their own. So no produce request, local read or election waits for the bucket.
 mod cache;
 mod compaction;
@@ -9,10 +9,12 @@ mod empty_leader;
 mod leader;
 mod local;
 pub(crate) mod problems;
+mod read_ahead;
 mod reader;
 mod remote_log;
 mod role;
 mod startup;
+mod trim;
 mod upload;
 
 pub(crate) use reader::TierRecords;
@@ -38,6 +40,8 @@ use tokio::sync::Semaphore;
 
 /// Objects that are in memory for their upload.
 const UPLOADS: usize = 4;
+/// Objects that are in memory for their check.
+const READ_BACKS: usize = 4;
 /// Reads of objects at the same time, and also of manifests.
 const READS: usize = 32;
 /// How long one slow request makes the store count as slow.
@@ -56,7 +60,9 @@ pub(crate) struct Tiering {
     is_verified: AtomicBool,
     last_slow: Mutex<Option<Instant>>,
     pub cache: cache::Cache,
+    read_ahead: Mutex<read_ahead::ReadAheadLimit>,
     uploads: Semaphore,
+    read_backs: Semaphore,
     reads: Semaphore,
     manifest_reads: Semaphore,
     compactions: Semaphore,
@@ -91,6 +97,7 @@ impl Tiering {
             is_private,
             is_verified: AtomicBool::new(false),
             uploads: Semaphore::new(UPLOADS),
+            read_backs: Semaphore::new(READ_BACKS),
             reads: Semaphore::new(READS),
             manifest_reads: Semaphore::new(READS),
             compactions: Semaphore::new(1),
@@ -98,6 +105,7 @@ impl Tiering {
             fetch_pace: Pace::new("remote.log.manager.fetch.max.bytes.per.second").into(),
             empty_leaders: Mutex::default(),
             last_slow: Mutex::default(),
+            read_ahead: Mutex::default(),
             threads: Mutex::new(Some(BTreeMap::new())),
         }
     }

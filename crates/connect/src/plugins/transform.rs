@@ -6,12 +6,14 @@
 //! Tests compare them with answers of Kafka's own classes; see `tests/vectors`.
 
 mod cast;
+mod confluent;
 mod convert_timestamp;
 mod debezium;
 mod extract;
 mod flatten;
 mod headers;
 mod hoist;
+mod iceberg;
 mod insert;
 mod mask;
 mod metadata;
@@ -56,6 +58,8 @@ pub fn all() -> Vec<Plugin<dyn Transformation>> {
     both(pair("SetSchemaMetadata", &metadata::definition(), metadata::SetMetadata::new));
     both(pair("TimestampConverter", &convert_timestamp::definition(), convert_timestamp::Convert::new));
     all.extend(debezium::all());
+    all.extend(confluent::all());
+    all.extend(iceberg::all());
     all
 }
 

@@ -95,6 +95,18 @@ const TRANSFORMATIONS: &[(&str, &str)] = &[
     ("SetSchemaMetadata", "Changes the name or version of the schema."),
     ("Filter", "Drops every record. Use it with a predicate."),
     (
+        "Filter by content",
+        "`io.confluent.connect.transforms.Filter$Value` and `$Key` keep or drop the records in which a JSONPath finds something. \
+         A path has `.name`, `['name']`, `[0]`, `*`, one `..`, and conditions in `[?( )]`. Those have `&&`, `||`, `!`, `==`, `!=`, `===`, `!==`, `<`, `<=`, `>`, `>=`, \
+         `=~ /regex/i`, `in`, `nin`, `subsetof`, `all`, `anyof`, `noneof`, `contains`, `size`, `empty` and `.length()`. `@.name` alone asks whether a field exists. \
+         Dates count as days since 1970, and times as milliseconds.\n\n\
+         Results are compared with Jayway's JsonPath, not with Confluent's jar. As there, a missing field inside a condition is unequal to everything, and `missing.or.null.behavior` does not apply to it.",
+    ),
+    (
+        "MessageTimestampRouter",
+        "`io.confluent.connect.transforms.MessageTimestampRouter` puts a time from the value into the name of the topic. It also reads structs, dates and timestamps.",
+    ),
+    (
         "ExtractNewRecordState",
         "`io.debezium.transforms.ExtractNewRecordState` replaces a [change event](../connect/change-data-capture.md) by its row. It drops truncate events.",
     ),
@@ -127,6 +139,26 @@ const TRANSFORMATIONS: &[(&str, &str)] = &[
         "UnwrapFromEnvelope",
         "`io.debezium.transforms.UnwrapFromEnvelope` is the first version of `ExtractNewRecordState`.",
     ),
+    (
+        "DebeziumTransform",
+        "`org.apache.iceberg.connect.transforms.DebeziumTransform` replaces a change event by its row, for the [Iceberg sink](../connect/iceberg.md). It adds `_cdc` with `op` (`I`, `U`, `D`, or `T` for a truncate), `ts`, `offset`, `source`, `target` and `key`.",
+    ),
+    (
+        "DmsTransform",
+        "`org.apache.iceberg.connect.transforms.DmsTransform` does that for AWS's Database Migration Service, with `op`, `ts` and `source`. It drops control records, but a truncated or dropped table is an error.",
+    ),
+    (
+        "CopyValue",
+        "`org.apache.iceberg.connect.transforms.CopyValue` adds a copy of a field of the value, under another name.",
+    ),
+    (
+        "KafkaMetadataTransform",
+        "`org.apache.iceberg.connect.transforms.KafkaMetadataTransform` adds the record's topic, partition, offset and timestamp.",
+    ),
+    (
+        "JsonToMapTransform",
+        "`org.apache.iceberg.connect.transforms.JsonToMapTransform` parses a string with a JSON object. Nested objects become maps of strings, and fractions doubles.",
+    ),
 ];
 
 const PREDICATES: &[(&str, &str)] = &[
@@ -158,6 +190,7 @@ fn the_page_is_fresh() {
         .into_iter()
         .map(|plugin| {
             let name = plugin.class.rsplit('.').next().unwrap();
+            let name = if name.starts_with("Filter$") { "Filter by content" } else { name };
             (name.split('$').next().unwrap().to_owned(), plugin.definition)
         })
         .collect();

@@ -1,4 +1,4 @@
-//! The header `Authorization` of the HTTP sink.
+//! The header `Authorization` of the HTTP sink and source.
 
 use super::target::Target;
 use crate::service::{choice, endpoint, refusal};
@@ -8,7 +8,7 @@ use web::Method;
 
 pub(super) enum Login {
     None,
-    Basic(String),
+    Fixed(String),
     OAuth(Box<ClientCredentials>),
 }
 
@@ -23,14 +23,26 @@ pub(super) struct ClientCredentials {
 
 impl Login {
     pub(super) fn new(config: &Config) -> Result<Self> {
+        Self::with_mode_key(config, "oauth2.client.auth.mode")
+    }
+
+    /// Sink and source have different names for the setting that says how a client logs in.
+    pub(super) fn with_mode_key(config: &Config, mode_key: &str) -> Result<Self> {
         let required = |key| {
             let missing =
                 || refusal(key, format!("is missing, but auth.type is {}", config.string("auth.type")));
             endpoint::text(config, key).ok_or_else(missing)
         };
+        if choice::is(config, "auth.type", "BEARER") {
+            let missing = || refusal("bearer.token", "is missing, but auth.type is BEARER");
+            return Ok(Self::Fixed(format!(
+                "Bearer {}",
+                config.non_empty_secret("bearer.token").ok_or_else(missing)?
+            )));
+        }
         if choice::is(config, "auth.type", "BASIC") {
             let password = endpoint::secret(config, "connection.password");
-            return Ok(Self::Basic(endpoint::basic(required("connection.user")?, password)));
+            return Ok(Self::Fixed(endpoint::basic(required("connection.user")?, password)));
         }
         if choice::is(config, "auth.type", "NONE") {
             return match ["connection.user", "oauth2.token.url"]
@@ -44,7 +56,7 @@ impl Login {
             };
         }
         let (id, secret) = (required("oauth2.client.id")?, endpoint::secret(config, "oauth2.client.secret"));
-        let is_in_header = choice::is(config, "oauth2.client.auth.mode", "header");
+        let is_in_header = choice::is(config, mode_key, "header");
         let authentication = if is_in_header { Authentication::Basic } else { Authentication::Form };
         Ok(Self::OAuth(Box::new(ClientCredentials {
             issuer: Target::parse("oauth2.token.url", required("oauth2.token.url")?)?,
@@ -58,7 +70,7 @@ impl Login {
     pub(super) async fn authorization(&mut self, client: &web::Client) -> Result<Option<String>> {
         Ok(match self {
             Self::None => None,
-            Self::Basic(header) => Some(header.clone()),
+            Self::Fixed(header) => Some(header.clone()),
             Self::OAuth(grant) => Some(format!("Bearer {}", grant.token(client).await?)),
         })
     }

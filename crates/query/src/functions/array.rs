@@ -1,6 +1,6 @@
 //! Functions of arrays, and `generate_series`.
 use super::{
-    Body::{Generator, Strict, Total},
+    Body::{CalledOnNull, Generator, Strict},
     Call, Entries, Series,
     session::count,
 };
@@ -16,14 +16,12 @@ pub(super) const FUNCTIONS: Entries = &[
     ("[](anyarray, int4, int4) anyarray", Strict(slice)),
     (
         "|| array_cat(anyarray, anyarray) anyarray",
-        Total(
-            |c| {
-                if c.iter().all(Value::is_null) { Ok(Value::Null) } else { chain(c[0].items(), c[1].items()) }
-            },
-        ),
+        CalledOnNull(|c| {
+            if c.iter().all(Value::is_null) { Ok(Value::Null) } else { chain(c[0].items(), c[1].items()) }
+        }),
     ),
-    ("|| array_append(anyarray, anyelement) anyarray", Total(|c| chain(c[0].items(), &c[1..]))),
-    ("|| array_prepend(anyelement, anyarray) anyarray", Total(|c| chain(&c[..1], c[1].items()))),
+    ("|| array_append(anyarray, anyelement) anyarray", CalledOnNull(|c| chain(c[0].items(), &c[1..]))),
+    ("|| array_prepend(anyelement, anyarray) anyarray", CalledOnNull(|c| chain(&c[..1], c[1].items()))),
     ("@>(anyarray, anyarray) bool", Strict(|c| Ok((shared(&c[1], &c[0]) == c[1].items().len()).into()))),
     ("<@(anyarray, anyarray) bool", Strict(|c| Ok((shared(&c[0], &c[1]) == c[0].items().len()).into()))),
     ("&&(anyarray, anyarray) bool", Strict(|c| Ok((shared(&c[0], &c[1]) > 0).into()))),
@@ -36,20 +34,17 @@ pub(super) const FUNCTIONS: Entries = &[
     ("array_length(anyarray, int4) int4", Strict(|c| dimension(c, |range| (range.end - range.start).into()))),
     ("array_lower(anyarray, int4) int4", Strict(|c| dimension(c, |range| range.start.into()))),
     ("array_upper(anyarray, int4) int4", Strict(|c| dimension(c, |range| (range.end - 1).into()))),
-    (
-        "array_position(anyarray, anyelement, int4?) int4",
-        Total(|c| Ok(positions(c).find(|position| *position >= c.int_or(2, 0)).into())),
-    ),
+    ("array_position(anyarray, anyelement, int4?) int4", CalledOnNull(first_position)),
     (
         "array_positions(anyarray, anyelement) int4[]",
-        Total(|c| derived(c, &mut positions(c).map(Value::Int))),
+        CalledOnNull(|c| derived(c, &mut positions(c).map(Value::Int))),
     ),
     (
         "array_remove(anyarray, anyelement) anyarray",
-        Total(|c| derived(c, &mut c[0].items().iter().filter(|item| **item != c[1]).cloned())),
+        CalledOnNull(|c| derived(c, &mut c[0].items().iter().filter(|item| **item != c[1]).cloned())),
     ),
-    ("array_replace(anyarray, anyelement, anyelement) anyarray", Total(replace)),
-    ("array_to_string(anyarray, text, text?) text", Total(to_string)),
+    ("array_replace(anyarray, anyelement, anyelement) anyarray", CalledOnNull(replace)),
+    ("array_to_string(anyarray, text, text?) text", CalledOnNull(to_string)),
     ("unnest(anyarray) setof anyelement", Strict(|c| Ok(c[0].clone()))),
     (
         "generate_subscripts(anyarray, int4) setof int4",
@@ -86,6 +81,14 @@ fn shared(array: &Value, other: &Value) -> usize {
     let mut sorted = other.items().to_vec();
     sorted.cold_sort();
     array.items().iter().filter(|item| !item.is_null() && sorted.binary_search(item).is_ok()).count()
+}
+
+fn first_position(call: &Call<'_>) -> Result<Value> {
+    let may_match = call[0].items().iter().any(|item| item.is_null() || !call[1].is_null());
+    if may_match && call.get(2).is_some_and(Value::is_null) {
+        fail!(NULL_VALUE_NOT_ALLOWED, "initial position must not be null");
+    }
+    Ok(positions(call).find(|position| *position >= call.int_or(2, 0)).into())
 }
 
 fn positions(call: &Call<'_>) -> impl Iterator<Item = i64> {
@@ -135,13 +138,13 @@ fn series(call: &Call<'_>) -> Result<Series> {
     if direction.is_eq() {
         fail!(INVALID_PARAMETER_VALUE, "step size cannot equal zero");
     }
-    let next = move |value: &Value| match value {
-        Value::Timestamp(micros) => step.as_interval().add_to(*micros, &zone).ok().map(Value::Timestamp),
-        Value::Numeric(number) => Some(Value::numeric(numeric::add(number, &step.as_decimal()))),
-        _ => value.as_int().checked_add(step.as_int()).map(Value::Int),
+    let next = move |previous: &Result<Value>| match previous.as_ref().ok()? {
+        Value::Timestamp(micros) => Some(step.as_interval().add_to(*micros, &zone).map(Value::Timestamp)),
+        Value::Numeric(number) => Some(Ok(Value::numeric(numeric::add(number, &step.as_decimal())))),
+        value => value.as_int().checked_add(step.as_int()).map(|number| Ok(Value::Int(number))),
     };
     Ok(Box::new(
-        std::iter::successors(Some(call[0].clone()), next)
-            .take_while(move |value| value.cmp(&end) != direction),
+        std::iter::successors(Some(Ok(call[0].clone())), next)
+            .take_while(move |value| !value.as_ref().is_ok_and(|value| value.cmp(&end) == direction)),
     ))
 }

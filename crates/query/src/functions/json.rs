@@ -1,6 +1,6 @@
 //! Reads and builds `json` and `jsonb`. A `json` is its text, and keeps its spaces and duplicate keys.
 use super::{
-    Body::{Strict, Total},
+    Body::{CalledOnNull, Strict},
     Call, Entries,
     session::count,
 };
@@ -36,23 +36,17 @@ pub(super) const FUNCTIONS: Entries = &[
     ),
     ("to_T(any) T for json jsonb", Strict(to_json)),
     ("row_to_json(record) json; array_to_json(anyarray) json", Strict(to_json)),
-    ("T_build_array(any...?) T for json jsonb", Total(|c| build_array(c, ", "))),
-    ("T_build_object(any...?) T for json jsonb", Total(|c| build_object(c, ""))),
+    ("T_build_array(any...?) T for json jsonb", CalledOnNull(|c| build_array(c, ", "))),
+    ("T_build_object(any...?) T for json jsonb", CalledOnNull(|c| build_object(c, ""))),
     ("json_strip_nulls(json) json", Strict(|c| strip_nulls(c, c.text(0).trim_ascii()).map(Value::from))),
     ("@> jsonb_contains(jsonb, jsonb) bool", Strict(|c| document_contains(c, &c[0], &c[1]))),
     ("<@(jsonb, jsonb) bool", Strict(|c| document_contains(c, &c[1], &c[0]))),
     ("? jsonb_exists(jsonb, text) bool", Strict(|c| Ok(has_key(&c[0], &c[1]).into()))),
-    (
-        "?|(jsonb, text[]) bool",
-        Strict(|c| Ok(c[1].items().iter().any(|key| !key.is_null() && has_key(&c[0], key)).into())),
-    ),
-    (
-        "?&(jsonb, text[]) bool",
-        Strict(|c| Ok(c[1].items().iter().all(|key| key.is_null() || has_key(&c[0], key)).into())),
-    ),
+    ("?|(jsonb, text[]) bool", Strict(|c| Ok(any_key(c, true)?.into()))),
+    ("?&(jsonb, text[]) bool", Strict(|c| Ok((!any_key(c, false)?).into()))),
 ];
 
-fn type_name(document: &Value) -> &'static str {
+pub(super) fn type_name(document: &Value) -> &'static str {
     match document.as_bytes().trim_ascii().first() {
         None => document.as_json().type_name(),
         Some(b'{') => "object",
@@ -64,7 +58,7 @@ fn type_name(document: &Value) -> &'static str {
     }
 }
 
-fn as_text(document: Value) -> Result<Value> {
+pub(super) fn as_text(document: Value) -> Result<Value> {
     Ok(match (type_name(&document), document) {
         ("null", _) => Value::Null,
         (_, Value::Jsonb(Json::String(text))) => Value::text(&text),
@@ -86,7 +80,7 @@ pub(super) fn as_items(json: &Json) -> &[Json] {
     if let Json::Array(items) = json { items } else { std::slice::from_ref(json) }
 }
 
-fn member(document: &Value, key: &Value) -> Result<Value> {
+pub(super) fn member(document: &Value, key: &Value) -> Result<Value> {
     Ok(match (document, key, type_name(document)) {
         (_, Value::Int(_), "object") => None,
         (Value::Jsonb(json), Value::Text(key), _) => json.get(key).cloned().map(Value::Jsonb),
@@ -132,7 +126,7 @@ fn pair(key: &str, value: Value) -> Result<Value> {
 }
 
 /// Returns an array with a row for each member of an object or an array.
-fn each(call: &Call<'_>, wanted: &str, row: fn(&str, Value) -> Result<Value>) -> Result<Value> {
+pub(super) fn each(call: &Call<'_>, wanted: &str, row: fn(&str, Value) -> Result<Value>) -> Result<Value> {
     if type_name(&call[0]) != wanted {
         fail!(
             INVALID_PARAMETER_VALUE,
@@ -163,12 +157,57 @@ fn argument(call: &Call<'_>, index: usize) -> String {
     encode(&call[index], call.kind(index % call.expr.operands.len()), call.zone())
 }
 
+/// Returns a `jsonb` within the limits, which repeated calls could otherwise pass.
+pub(super) fn checked_document(call: &Call<'_>, json: Json) -> Result<Value> {
+    json.check_limits()?;
+    call.check_size(json.heap_bytes())?;
+    Ok(Value::Jsonb(json))
+}
+
+/// Converts all arguments to `jsonb`.
+fn documents(call: &Call<'_>) -> Result<Vec<Json>> {
+    let (mut all, mut bytes) = (Vec::new(), 0);
+    for (value, operand) in call.iter().zip(call.expr.operands.iter().cycle()) {
+        let json = to_document(call, value, operand.kind)?;
+        bytes += json.heap_bytes();
+        call.session.memory.check(bytes)?;
+        all.push(json);
+    }
+    Ok(all)
+}
+
+/// Containers do not go through their text, in which a struct would become a plain object.
+fn to_document(call: &Call<'_>, value: &Value, kind: Type) -> Result<Json> {
+    call.session.step()?;
+    Ok(match value {
+        Value::Jsonb(json) => json.clone(),
+        Value::Array(items) => {
+            let element = kind.element().unwrap_or(Type::Text);
+            Json::Array(items.iter().map(|item| to_document(call, item, element)).collect::<Result<_>>()?)
+        }
+        Value::Record(fields) => {
+            let mut entries = Vec::new();
+            for field in fields.iter() {
+                entries.push((field.name.clone(), to_document(call, &field.value, field.kind)?));
+            }
+            Json::object(entries)
+        }
+        _ => Json::parse(&encode(value, kind, call.zone()))?,
+    })
+}
+
 fn to_json(call: &Call<'_>) -> Result<Value> {
+    if call.expr.kind == Type::Jsonb {
+        return checked_document(call, to_document(call, &call[0], call.kind(0))?);
+    }
     result(call, &argument(call, 0))
 }
 
 /// `container_separator` goes before arrays and records.
 pub(super) fn build_array(call: &Call<'_>, container_separator: &str) -> Result<Value> {
+    if call.expr.kind == Type::Jsonb {
+        return checked_document(call, Json::Array(documents(call)?.into()));
+    }
     let mut out = String::from('[');
     for (index, value) in call.iter().enumerate() {
         if index > 0 {
@@ -188,14 +227,20 @@ pub(super) fn build_object(call: &Call<'_>, margin: &str) -> Result<Value> {
         fail!(INVALID_PARAMETER_VALUE, "argument list must have even number of elements");
     }
     for (index, key) in call.iter().enumerate().step_by(2) {
-        if key.is_null() && call.expr.function().name == "json_build_object" {
-            fail!(NULL_VALUE_NOT_ALLOWED, "null value not allowed for object key");
-        }
         if matches!(key, Value::Null | Value::Array(_) | Value::Record(_) | Value::Jsonb(_))
             || call.kind(index % call.expr.operands.len()) == Type::Json
         {
             fail!(INVALID_PARAMETER_VALUE, "an object key must be a scalar that is not null");
         }
+    }
+    if call.expr.kind == Type::Jsonb {
+        let entry = |(pair, [key, value]): (usize, &[Json; 2])| match key {
+            Json::String(name) => (name.clone(), value.clone()),
+            // A float keeps its exponent.
+            _ => (argument(call, 2 * pair).into(), value.clone()),
+        };
+        let entries = documents(call)?.as_chunks::<2>().0.iter().enumerate().map(entry).collect();
+        return checked_document(call, Json::object(entries));
     }
     let entry = |index| {
         let key = argument(call, index);
@@ -214,6 +259,18 @@ pub(super) fn is_string(json: &Json, wanted: &str) -> bool {
 fn has_key(document: &Value, key: &Value) -> bool {
     document.as_json().get(key.as_str()).is_some()
         || as_items(document.as_json()).iter().any(|item| is_string(item, key.as_str()))
+}
+
+/// Whether any of the keys is present in the document, or whether any is absent.
+fn any_key(call: &Call<'_>, is_present: bool) -> Result<bool> {
+    let json = call[0].as_json();
+    for key in call[1].items().iter().filter(|key| !key.is_null()) {
+        call.session.steps(json.items().len() + json.entries().len())?;
+        if has_key(&call[0], key) == is_present {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Only at the top does an array contain a bare scalar.

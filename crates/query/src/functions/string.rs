@@ -1,6 +1,6 @@
 //! Functions of strings and bytes. Positions count characters from 1.
 use super::{
-    Body::{Strict, Total},
+    Body::{CalledOnNull, Strict},
     Call, Entries,
     session::count,
 };
@@ -11,13 +11,14 @@ use crate::{
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
 use md5::{Digest, Md5};
+use std::collections::BTreeSet;
 
 pub(super) const FUNCTIONS: Entries = &[
     ("||(text, text) text; ||(text, anynonarray) text; ||(anynonarray, text) text", Strict(concatenate)),
-    ("concat(any...) text", Total(|c| concat(c, 0, ""))),
+    ("concat(any...) text", CalledOnNull(|c| concat(c, 0, ""))),
     (
         "concat_ws(text, any...) text",
-        Total(|c| if c[0].is_null() { Ok(Value::Null) } else { concat(c, 1, c.text(0)) }),
+        CalledOnNull(|c| if c[0].is_null() { Ok(Value::Null) } else { concat(c, 1, c.text(0)) }),
     ),
     ("length char_length character_length(text) int4", Strict(|c| count(c.text(0).chars().count()))),
     ("octet_length(T) int4 for text bpchar bytea", Strict(|c| count(c[0].as_bytes().len()))),
@@ -61,7 +62,7 @@ pub(super) const FUNCTIONS: Entries = &[
     ("split_part(text, text, int4) text", Strict(split_part)),
     (
         "string_to_array(text, text, text?) text[]; string_to_table(text, text, text?) setof text",
-        Total(string_to_array),
+        CalledOnNull(string_to_array),
     ),
     ("ascii(text) int4", Strict(|c| count(c.text(0).chars().next().unwrap_or('\0') as usize))),
     ("chr(int4) text", Strict(chr)),
@@ -103,8 +104,13 @@ fn initcap(call: &Call<'_>) -> Result<Value> {
 }
 
 fn is_trimmed(call: &Call<'_>) -> impl Fn(char) -> bool {
-    let characters = call.text_or(1, " ");
-    move |next| characters.contains(next)
+    /// Searching a longer list for each character would take quadratic time.
+    const MAX_SEARCHED_BYTES: usize = 256;
+    let (characters, mut set) = (call.text_or(1, " "), BTreeSet::<char>::new());
+    if characters.len() > MAX_SEARCHED_BYTES {
+        set.extend(characters.chars());
+    }
+    move |next| if set.is_empty() { characters.contains(next) } else { set.contains(&next) }
 }
 
 fn concatenate(call: &Call<'_>) -> Result<Value> {

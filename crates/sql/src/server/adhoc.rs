@@ -3,21 +3,24 @@
 //! A query runs on a thread of its own, and blocks while it waits for records. Its `control` ends it, and limits how many
 //! queries compute at a time. `execution` checks rights and limits, `tables` has names and types, and `scan` reads what
 //! `pushdown` has chosen. `fallback` runs the pull queries of the prompt and the console that the engine refuses.
+mod batch;
 mod control;
 mod execution;
 mod fallback;
 mod pushdown;
 mod scan;
+mod sessions;
 mod tables;
 mod topic_read;
 mod view_scan;
 
-pub(super) use control::{Control, RightsWatch, error_of, stopping};
+pub(super) use control::{Control, RightsWatch, error_of};
 pub(super) use execution::Execution;
 pub use fallback::is_adhoc_query;
+pub(super) use sessions::SessionEntry;
 pub(super) use tables::columns_of;
 
-use super::{BoxFuture, Failure, Rows, Server, ordered::FAILS_ON_GAP};
+use super::{BoxFuture, Failure, Rows, Server, ordered::FAILS_ON_GAP, select::InlineSlot};
 use crate::engine::{Engine, Session};
 use parking_lot::Mutex;
 use std::{
@@ -44,6 +47,7 @@ pub(super) struct AdHocQueries {
     turns: Arc<Semaphore>,
     http_threads: Arc<Semaphore>,
     tables: tables::TableCache,
+    pub sessions: sessions::Sessions,
     pub counters: Counters,
 }
 
@@ -71,6 +75,7 @@ impl AdHocQueries {
             turns: Arc::new(Semaphore::new(threads)),
             http_threads: Arc::new(Semaphore::new(fallback::MAX_THREADS)),
             tables: Default::default(),
+            sessions: Default::default(),
             counters: Counters::default(),
         }
     }
@@ -122,12 +127,14 @@ impl Server {
         &'a self,
         text: &'a str,
         session: &Session,
+        inline: Option<InlineSlot>,
     ) -> BoxFuture<'a, Result<Rows, Failure>> {
         let mut session = session.clone();
         if self.engine().setting(&session, FAILS_ON_GAP).is_none() {
             session.properties.insert(FAILS_ON_GAP.to_owned(), "true".to_owned());
         }
-        Box::pin(async move { self.select_as(text, &session, &self.caller_for_peers()).await })
+        let caller = super::Caller { inline, ..self.caller_for_peers() };
+        Box::pin(async move { self.select_as(text, &session, &caller).await })
     }
 
     /// Returns the caller's credentials for requests to other servers.
@@ -135,6 +142,7 @@ impl Server {
         super::Caller {
             authorization: self.1.credentials().map(web::Credentials::to_header),
             needs_final_item: true,
+            inline: None,
         }
     }
 }

@@ -91,7 +91,7 @@ impl Server {
     ) -> Result<Result<Outcome, StatementError>, Failure> {
         let (engine, mut own, now) = (self.engine(), session.clone(), self.now());
         if !self.1.is_unrestricted() {
-            self.require(Vec::from_iter(rights::before_preparing(&engine, &parsed.statement))).await?;
+            self.require(rights::before_preparing(&engine, &parsed.statement)).await?;
         }
         let prepare = move || (engine.prepare(&parsed, &mut own, &topics, now), own);
         let (outcome, changed) = self.compute(prepare).await?;
@@ -230,7 +230,7 @@ impl Server {
                     let mut warnings = with_clause_notices(&parsed.statement, &write);
                     let mut risks = Box::pin(self.compaction_risks(&write)).await;
                     risks.extend(super::new_features::envelope_risk(&write));
-                    warnings.extend(super::new_features::retention_notice(&write));
+                    risks.extend(super::new_features::retention_risk(&write));
                     if write.query().is_some() {
                         warnings.extend(self.review_session(session)?);
                         warnings.extend(Box::pin(self.limit_query(&mut write)).await?);

@@ -2,6 +2,7 @@
 use crate::{
     catalogue::TimestampColumn,
     eval::{DatePattern, LogEntry, Program, RowError, Scope, Scratch, compile},
+    format::null_row,
     functions::{Argument, Body, Call, Functions, Site, Table},
     plan::{SelectExpression, key_name},
     text::{Error, Expression, Field, SqlType},
@@ -14,6 +15,32 @@ type Result<T> = std::result::Result<T, Error>;
 
 /// The values of a row, in the order of its columns.
 pub(super) type Row = Arc<[Value]>;
+
+/// Clones a value into its place. The most frequent types are written there directly, which is several times faster.
+#[inline(always)]
+pub(super) fn assign(slot: &mut Value, value: &Value) {
+    match value {
+        Value::Int32(number) => slot.set_with(|| Value::Int32(*number)),
+        Value::Int64(number) => slot.set_with(|| Value::Int64(*number)),
+        Value::String(text) => slot.set_with(|| Value::String(text.clone())),
+        other => assign_other(slot, other),
+    }
+}
+
+#[inline(never)]
+fn assign_other(slot: &mut Value, value: &Value) {
+    slot.clone_from(value);
+}
+
+/// Returns a row with a column for each item. `fill` gets it as NULL.
+#[inline]
+pub(super) fn build_row<T>(items: &[T], mut fill: impl FnMut(&mut Value, &T)) -> Row {
+    let mut row = null_row(items.len());
+    for (slot, item) in Arc::get_mut(&mut row).expect("the row is new").iter_mut().zip(items) {
+        fill(slot, item);
+    }
+    row
+}
 
 /// Estimates the memory of a row, in bytes.
 pub(super) fn row_size(row: &Row) -> usize {
@@ -65,6 +92,18 @@ impl Filter {
         self.condition.evaluate(row, scratch, &self.what) == Value::Boolean(true)
     }
 
+    /// As [`keeps`](Self::keeps), but returns `None` instead of logging an error.
+    #[inline]
+    pub(super) fn try_keep(&self, row: &[Value], scratch: &mut Scratch) -> Option<bool> {
+        let is_kept =
+            self.condition.run(row, scratch).as_ref().ok().map(|value| matches!(value, Value::Boolean(true)));
+        if scratch.log.is_empty() {
+            return is_kept;
+        }
+        scratch.log.clear();
+        None
+    }
+
     /// Whether a row meets the condition, or that cannot be told. Nothing is logged.
     pub(super) fn may_keep(&self, row: &[Value], scratch: &mut Scratch) -> bool {
         let is_kept = self.keeps(row, scratch);
@@ -72,10 +111,24 @@ impl Filter {
     }
 }
 
+/// Returns the index of the column that an expression is.
+pub(super) fn column_index(expression: &Expression, scope: &Scope<'_>) -> Option<usize> {
+    let Expression::Column { name, .. } = expression else { return None };
+    scope.columns.iter().position(|column| column.name == *name)
+}
+
+/// A column that needs no computation.
+#[derive(Clone, Copy, PartialEq)]
+enum Pick {
+    Column(usize),
+    /// `COUNT(*)` counts such a constant.
+    Integer(i32),
+}
+
 pub(super) struct Select {
     programs: Vec<(Program, String)>,
-    /// Where the columns are in the input, if none is computed.
-    indexes: Option<Vec<usize>>,
+    /// The columns, if none is computed.
+    picks: Option<Vec<Pick>>,
     /// Whether these are the first columns of the input, in their order.
     keeps_order: bool,
     pub columns: Vec<Field>,
@@ -90,23 +143,41 @@ impl Select {
             let expression = expression.without_definitions();
             programs.push((program, format!("Error computing expression {expression} for column {name}")));
         }
-        let index = |selected: &SelectExpression| match &selected.expression {
-            Expression::Column { name, .. } => scope.columns.iter().position(|column| column.name == *name),
-            _ => None,
+        let pick = |selected: &SelectExpression| match &selected.expression {
+            Expression::Integer(number) => Some(Pick::Integer(*number)),
+            other => column_index(other, scope).map(Pick::Column),
         };
-        let indexes: Option<Vec<usize>> = selected.iter().map(index).collect();
+        let picks: Option<Vec<Pick>> = selected.iter().map(pick).collect();
         let keeps_order =
-            indexes.as_ref().is_some_and(|indexes| indexes.iter().copied().eq(0..indexes.len()));
-        Ok(Self { programs, indexes, keeps_order, columns })
+            picks.as_ref().is_some_and(|picks| picks.iter().copied().eq((0..picks.len()).map(Pick::Column)));
+        Ok(Self { programs, picks, keeps_order, columns })
     }
 
     /// Returns the result if no column is computed.
     pub(super) fn pick(&self, row: &Row) -> Option<Row> {
-        let indexes = self.indexes.as_ref()?;
-        if self.keeps_order && indexes.len() == row.len() {
+        let picks = self.picks.as_ref()?;
+        if self.keeps_order && picks.len() == row.len() {
             return Some(Arc::clone(row));
         }
-        Some(indexes.iter().map(|index| row[*index].clone()).collect())
+        Some(build_row(picks, |slot, pick| match *pick {
+            Pick::Column(index) => assign(slot, &row[index]),
+            Pick::Integer(number) => slot.set_with(|| Value::Int32(number)),
+        }))
+    }
+
+    /// Whether no column is computed, and none is used twice.
+    pub(super) fn can_take(&self) -> bool {
+        self.picks.as_ref().is_some_and(|picks| (0..picks.len()).all(|at| !picks[..at].contains(&picks[at])))
+    }
+
+    /// As [`pick`](Self::pick), but moves the values out of the input. It needs [`can_take`](Self::can_take).
+    #[inline]
+    pub(super) fn take(&self, input: &mut [Value]) -> Option<Row> {
+        let picks = self.picks.as_ref()?;
+        Some(build_row(picks, |slot, pick| match *pick {
+            Pick::Column(index) => slot.set_with(|| std::mem::take(&mut input[index])),
+            Pick::Integer(number) => slot.set_with(|| Value::Int32(number)),
+        }))
     }
 
     pub(super) fn run(&self, row: &[Value], scratch: &mut Scratch) -> Row {

@@ -81,7 +81,12 @@ fn every_obeyed_setting_is_read() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/plugins");
     for plugin in all() {
         let file = match plugin.class.rsplit('.').next().unwrap().split('$').next().unwrap() {
-            "Filter" | "ReadToInsertEvent" => continue,
+            "Filter" if plugin.class.contains('$') => "confluent/filter",
+            "MessageTimestampRouter" => "confluent/router",
+            "DmsTransform" | "Filter" | "ReadToInsertEvent" => continue,
+            "CopyValue" | "KafkaMetadataTransform" => "iceberg/fields",
+            "DebeziumTransform" => "iceberg/events",
+            "JsonToMapTransform" => "iceberg/json_to_map",
             "Cast" => "cast",
             "DropHeaders" | "HeaderFrom" | "InsertHeader" => "headers",
             "ByLogicalTableRouter" | "ToLogicalTopicRouter" => "debezium/table_router",

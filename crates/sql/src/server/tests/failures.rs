@@ -172,6 +172,33 @@ fn a_result_that_cannot_be_written_stops_its_query_unless_a_setting_skips_it() {
 }
 
 #[test]
+fn a_query_that_fails_again_is_not_running_in_between() {
+    let broker = quick_broker();
+    let node = Node::start(&broker);
+    node.must(&create("STREAM s", "n INT", 1));
+    node.write("s", [(None, 1, "a".to_owned(), "?".to_owned())]);
+    node.must("SET 'ksql.fail.on.deserialization.error'='true'; CREATE STREAM o AS SELECT * FROM s;");
+    node.await_state("ERROR");
+    testkit::eventually("the second failure", || {
+        let query = &node.execute("SHOW QUERIES;").unwrap()[0]["queries"][0];
+        assert_eq!(query["state"], "ERROR");
+        (query["recordErrors"]["unreadable"].as_u64() > Some(1)).then_some(())
+    });
+}
+
+#[test]
+fn a_pull_query_logs_the_truncate_event_that_it_skips() {
+    let broker = quick_broker();
+    let node = Node::with(broker.address(), &["ksql.logging.processing.stream.auto.create=true"], None);
+    node.must("CREATE STREAM e (op STRING) WITH (kafka_topic='e', partitions=1, value_format='JSON');
+         INSERT INTO e VALUES ('t');
+         CREATE TABLE t (id INT PRIMARY KEY, n INT) WITH (kafka_topic='e', format='JSON', envelope='debezium');");
+    node.await_pull("SELECT * FROM t;", &[]);
+    let cause = "message->deserializationError->errorMessage LIKE '%truncated%'";
+    node.await_pull(&format!("SELECT message->type FROM ksql_processing_log WHERE {cause};"), &["0"]);
+}
+
+#[test]
 fn a_server_without_its_command_reader_is_unhealthy() {
     let broker = quick_broker();
     let node = Node::start(&broker);
@@ -303,4 +330,35 @@ fn no_command_lacks_its_reader_schema_because_of_an_outage() {
     assert!(prepare(&engine).unwrap_err().contains("subject s-value"));
     engine.is_headless = true;
     assert_eq!(prepare(&engine), Ok(()));
+}
+
+#[test]
+fn rows_of_one_millisecond_keep_their_order_through_several_steps() {
+    let broker = quick_broker();
+    let node = Node::start(&broker);
+    node.must(
+        "CREATE STREAM s (k STRING KEY, n INT) WITH (kafka_topic='s', partitions=1, value_format='JSON');",
+    );
+    node.write("s", (0..10_000).rev().map(|n| (None, 5, "a".to_owned(), format!(r#"{{"n":{n}}}"#))));
+    node.await_rows(
+        "SELECT COUNT(*) FROM (SELECT n, LAG(n) OVER (ORDER BY ROWTIME, n) AS m FROM s) WHERE m = n - 1;",
+        &[row([9999_i64.into()])],
+    );
+}
+
+#[test]
+fn the_dead_letter_of_a_row_that_has_waited_holds_that_row() {
+    let broker = quick_broker();
+    let node = Node::start(&broker);
+    node.must(
+        "CREATE STREAM s (k STRING KEY, n BIGINT) WITH (kafka_topic='s', partitions=1, value_format='JSON');",
+    );
+    node.write("s", [1, 2, 3].map(|n| (None, n, "a".to_owned(), format!(r#"{{"n":{n}}}"#))));
+    node.must(
+        "SET 'errors.dead.letter.queue.topic.name'='dead'; SET 'auto.offset.reset'='earliest';
+         CREATE STREAM o WITH (timestamp='m') AS SELECT k, n, LAG(n) OVER (PARTITION BY k ORDER BY ROWTIME, n) AS m FROM s;",
+    );
+    node.await_rows("SELECT m FROM o WHERE n = 2;", &[row([1_i64.into()])]);
+    node.must("CREATE STREAM dead (n BIGINT) WITH (kafka_topic='dead', value_format='JSON');");
+    node.await_rows("SELECT n FROM dead;", &[row([1_i64.into()])]);
 }

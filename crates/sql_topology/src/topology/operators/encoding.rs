@@ -1,12 +1,8 @@
 //! Pure: the bytes of the operators' keys and rows. They are stored, and must never change.
-use super::Input;
 use crate::{plan::SortColumn, topology::rows::Row};
 use bytes::{Buf as _, Bytes};
 use schema::data::{Decimal, Value};
-use streams::{
-    OperatorError,
-    serde::{Serde, SerdeError},
-};
+use streams::OperatorError;
 
 /// No type is nested deeper.
 const MAX_DEPTH: usize = 600;
@@ -88,6 +84,10 @@ fn invert(bytes: &mut [u8]) {
 }
 
 fn write_terminated(bytes: &mut Vec<u8>, content: &[u8]) {
+    if !content.contains(&0) {
+        bytes.extend_from_slice(content);
+        return bytes.extend_from_slice(&[0, 0]);
+    }
     for piece in content.split(|byte| *byte == 0) {
         bytes.extend_from_slice(piece);
         bytes.extend([0, 1]);
@@ -176,20 +176,32 @@ impl<'a> Decoder<'a> {
             .ok()
             .filter(|length| *length <= self.0.len())
             .ok_or_else(damaged)?;
-        let mut is_whole = true;
-        let value = |index| {
-            let value = if index < length { self.try_value(0) } else { Some(Value::Null) };
-            is_whole &= value.is_some();
-            value.unwrap_or_default()
+        let mut row: Row = (0..length + extra).map(|_| Value::Null).collect();
+        let slots = Row::get_mut(&mut row).expect("the row is new");
+        slots[..length].iter_mut().try_for_each(|slot| self.read_into(slot)).ok_or_else(damaged)?;
+        Ok(row)
+    }
+
+    /// As [`try_value`](Self::try_value), but builds the most frequent values in their place.
+    #[inline]
+    fn read_into(&mut self, slot: &mut Value) -> Option<()> {
+        let [tag @ (3 | 7 | 9), rest @ ..] = self.0 else {
+            return self.try_value(0).map(|value| *slot = value);
         };
-        let row: Row = (0..length + extra).map(value).collect();
-        if is_whole { Ok(row) } else { Err(damaged()) }
+        self.0 = rest;
+        match (tag, self.try_number()?) {
+            (3, number) => slot.set_with(|| Value::Int64(number)),
+            (7, number) => slot.set_with(|| Value::Timestamp(number)),
+            (_, length) => slot.set_text(self.take(length)?).then_some(())?,
+        }
+        Some(())
     }
 
     fn take(&mut self, length: i64) -> Option<&'a [u8]> {
         self.0.split_off(..usize::try_from(length).ok()?)
     }
 
+    #[inline]
     fn try_number(&mut self) -> Option<i64> {
         let mut bits = 0_u64;
         for (index, byte) in self.0.iter().take(10).enumerate() {
@@ -227,31 +239,6 @@ impl<'a> Decoder<'a> {
             ),
             _ => return None,
         })
-    }
-}
-
-/// The values of an operator's repartition topic: a bit for each part that follows, and one for the side.
-pub(super) struct InputSerde;
-
-impl Serde<Input> for InputSerde {
-    fn serialize(&self, _: &str, input: &Input) -> Result<Bytes, SerdeError> {
-        let mut bytes = Vec::with_capacity(128);
-        bytes.push(u8::from(input.is_right));
-        for (bit, part) in [(2, &input.new), (4, &input.old), (8, &input.key)] {
-            if let Some(row) = part {
-                bytes[0] |= bit;
-                write_row(&mut bytes, row);
-            }
-        }
-        Ok(bytes.into())
-    }
-
-    fn deserialize(&self, _: &str, bytes: &Bytes) -> Result<Input, SerdeError> {
-        const DAMAGED: &str = "the record was not written by this query";
-        let (bits, rows) = bytes.split_first().ok_or(DAMAGED)?;
-        let mut decoder = Decoder(rows);
-        let mut part = |bit: u8| (bits & bit != 0).then(|| decoder.row()).transpose().map_err(|_| DAMAGED);
-        Ok(Input { new: part(2)?, old: part(4)?, key: part(8)?, is_right: bits & 1 != 0 })
     }
 }
 

@@ -34,6 +34,8 @@ enum WindowFunction {
     Lag(usize),
     FirstValue(usize),
     LastValue(usize),
+    Rank,
+    DenseRank,
     Aggregate(Box<Function>),
 }
 
@@ -73,6 +75,8 @@ impl TopologyBuilder<'_> {
             let call = super::call_of(call)?;
             let function: fn(usize) -> WindowFunction = match call.name.as_str() {
                 "LAG" => WindowFunction::Lag,
+                "RANK" => |_| WindowFunction::Rank,
+                "DENSE_RANK" => |_| WindowFunction::DenseRank,
                 "FIRST_VALUE" => WindowFunction::FirstValue,
                 "LAST_VALUE" => WindowFunction::LastValue,
                 _ => {
@@ -207,6 +211,11 @@ impl WindowFunction {
                 }
                 return Ok(state.accumulator.state.clone());
             }
+            Self::Rank => return Ok(Value::Int64(added.start + 1)),
+            Self::DenseRank => {
+                state.accumulator.state = Value::Int64(state.accumulator.state.as_i64().unwrap_or(0) + 1);
+                return Ok(state.accumulator.state.clone());
+            }
             Self::Aggregate(function) => function,
         };
         let (removed, whole) = (old_start..state.start, state.start..added.end);
@@ -279,15 +288,19 @@ impl EventTimeOperator<Key, Input, Row> for Over {
 
     fn advance(&mut self, context: &mut Context<'_, '_>) -> Outcome<Option<i64>> {
         let (due, mut peers) = (self.rows.due(context, &self.definition.plan), Vec::<WaitingRow>::new());
+        let has_range = self.definition.functions.iter().any(|(_, frame)| frame.is_range);
         while let Some(row) = self.rows.pop(context, due, self.definition.functions.len())? {
-            if !self.rows.awaits_peers
-                || peers.first().is_some_and(|peer| (peer.timestamp, &peer.key) != (row.timestamp, &row.key))
-            {
-                self.send_peers(context, &mut peers)?;
-            }
+            let has_peer = has_range && self.rows.has_peer(context, &row)?;
             peers.push(row);
+            if has_peer {
+                continue;
+            }
+            let count = peers.len();
+            self.send_peers(context, &mut peers)?;
+            if context.should_pause(count) {
+                return self.rows.queue.first_time(context);
+            }
         }
-        self.send_peers(context, &mut peers)?;
         let definition = &*self.definition;
         let now = retention_clock(due, &definition.evaluator.host);
         for (_, key) in

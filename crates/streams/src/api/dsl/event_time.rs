@@ -1,6 +1,7 @@
 //! What a query engine needs to add operators of its own.
 use super::{
     options::Materialized,
+    repartition::names,
     stream::KStream,
     table::{KTable, write_table_source},
 };
@@ -11,18 +12,35 @@ use crate::{
     },
     operators::{
         event_time::{MakeOperator, event_time},
+        packed::{self, PackedSerde},
         stateless::stateless,
     },
-    processing::{engine::Context, topology::Role},
+    processing::{
+        engine::Context,
+        topology::{Role, SinkTopic, SourceTopic},
+    },
     state::store::{StoreKind, StoreSpec},
 };
-use bytes::Bytes;
 use std::{sync::Arc, time::Duration};
 
-impl<V: Datum> KStream<Bytes, V> {
+impl<K: Datum, V: Datum> KStream<K, V> {
+    /// As [`repartition`](Self::repartition), but the rows that one step of a task has for a partition share a record. It leaves out
+    /// null values. The serde chooses the partitions, so the result can be joined only with another such stream.
+    #[must_use]
+    pub fn repartition_packed(&self, name: &str, serde: Arc<dyn PackedSerde<K, V>>) -> Self {
+        let graph = &self.graph;
+        let (topic, [sink, _, source]) = names(graph, name, None);
+        let topic = SourceTopic::internal(topic);
+        let (write, read) = (packed::sink(topic.clone(), Arc::clone(&serde)), packed::source(serde));
+        let sink = graph.sink(&sink, &[self.node], SinkTopic::One(topic.clone()), write);
+        let node = graph
+            .add(&source, &[sink], move |builder, site| builder.source(&site.name, vec![topic], None, read));
+        Self::new(graph, source, node, None, None)
+    }
+
     /// Adds an [`EventTimeOperator`](crate::EventTimeOperator) and its store, which both get this name. It has a clock only if
     /// it has a grace period. Records are not repartitioned for it.
-    pub fn operate<K: Datum, R: Datum>(
+    pub fn operate<R: Datum>(
         &self,
         name: &str,
         grace: Option<Duration>,
@@ -42,9 +60,7 @@ impl<V: Datum> KStream<Bytes, V> {
         results.key_changed = true;
         results
     }
-}
 
-impl<K: Datum, V: Datum> KStream<K, V> {
     /// As [`to_table`](Self::to_table), for a stream that has all records of a key in one partition, whichever that is. So the
     /// table must not be joined. It gets its store only if a later operator needs old values.
     pub fn to_local_table(&self, materialized: Materialized<K, V>) -> KTable<K, V> {
@@ -88,5 +104,62 @@ impl<K: Datum, V: Datum> KTable<Windowed<K>, V> {
             },
         );
         self.to_stream().then_as("KSTREAM-MAP-", make, Role::FinalResults)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        Consumed, EventTimeOperator, InputRecord, OperatorContext, OperatorError, Part, Produced,
+        StreamsBuilder, Task, TaskOptions, TopicPartition, serde::I64,
+    };
+    use std::{collections::BTreeMap, time::Instant};
+
+    type Context<'a, 'b> = OperatorContext<'a, 'b, i64, i64>;
+
+    /// Has so many waiting rows.
+    struct Countdown(i64);
+
+    impl EventTimeOperator<i64, i64, i64> for Countdown {
+        fn process(&mut self, _: &mut Context<'_, '_>, _: Record<(), i64>) -> Result<(), OperatorError> {
+            Ok(())
+        }
+
+        fn advance(&mut self, context: &mut Context<'_, '_>) -> Result<Option<i64>, OperatorError> {
+            while self.0 > 0 && context.watermark() > 5 && !context.should_pause(1) {
+                self.0 -= 1;
+                context.forward(Record::new(None, Some(self.0), 5))?;
+            }
+            Ok((self.0 > 0).then_some(5))
+        }
+
+        fn flush(&mut self, context: &mut Context<'_, '_>) -> Result<(), OperatorError> {
+            context.put(&"left".into(), Some(self.0.to_string().into()))
+        }
+    }
+
+    #[test]
+    fn a_commit_that_is_out_of_time_leaves_waiting_rows_to_the_next() {
+        let builder = StreamsBuilder::new();
+        let make: MakeOperator<i64, i64, i64> = Box::new(|| Box::new(Countdown(10_000)));
+        builder
+            .stream("in", Consumed::with(I64, I64))
+            .operate("rows", Some(Duration::ZERO), make)
+            .to("out", Produced::with(I64, I64));
+        let mut task =
+            Task::open(&builder.build().unwrap(), Part::Whole, 0, TaskOptions::new("app")).unwrap();
+        task.wait_for_watermarks();
+        task.offer(&TopicPartition::new("in", 0), vec![InputRecord::default()]).unwrap();
+        task.step(0, 1, &mut Vec::new()).unwrap();
+        task.end_input();
+        for (sent, left) in [(4095, "5905"), (4095, "1810"), (1810, "0")] {
+            task.close_windows_until(Some(Instant::now()));
+            let commit = task.prepare_commit().unwrap();
+            assert_eq!(commit.records.iter().filter(|it| &*it.topic == "out").count(), sent);
+            assert_eq!(commit.records.last().unwrap().value.as_deref(), Some(left.as_bytes()));
+            assert!(task.has_due_results() || left == "0");
+            task.committed(commit, &BTreeMap::new()).unwrap();
+        }
     }
 }

@@ -3,6 +3,7 @@
 
 use super::{
     PAUSE, StreamThread,
+    catch_up::CatchUp,
     retry::{RESTART_PAUSE, RetryState},
     step_size::STEP_TIME,
 };
@@ -28,6 +29,8 @@ use tokio::time::{sleep, timeout};
 
 /// How often a stream thread that must give tasks up tries to commit their work.
 const MAX_COMMIT_ATTEMPTS: u32 = 50;
+/// For how long a commit sends rows that have waited for their watermark.
+const MAX_CLOSING_TIME: Duration = Duration::from_secs(1);
 /// How often tasks commit that others wait for.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 /// The same if they have state, whose caches each commit flushes.
@@ -46,14 +49,28 @@ pub(super) struct CommitSchedule {
     pub(super) due_at: Instant,
     /// When the tasks commit that others wait for.
     progress_at: Instant,
+    catch_up: CatchUp,
+    /// Neither commit is due before this time, because the thread is catching up.
+    not_before: Option<Instant>,
+    /// Whether the last step has processed records.
+    pub(super) has_progress: bool,
     /// A commit that is sent, but not confirmed by the group. The tasks rest until it is.
     pub(super) pending: Option<PendingCommit>,
 }
 
 impl CommitSchedule {
-    pub(super) fn new(interval: Duration) -> Self {
-        let now = Instant::now();
-        Self { due_at: now + interval, progress_at: now, pending: None }
+    pub(super) fn new(shared: &Shared) -> Self {
+        let (now, config) = (Instant::now(), &shared.config);
+        let is_default = config.is_exactly_once() && config.commit_interval.is_none();
+        let catch_up = CatchUp::new(is_default.then_some(shared.producer.config.transaction_timeout));
+        Self {
+            due_at: now + config.commit_interval(),
+            progress_at: now,
+            catch_up,
+            not_before: None,
+            has_progress: false,
+            pending: None,
+        }
     }
 }
 
@@ -68,9 +85,19 @@ impl StreamThread {
         self.shared.dataflow.awaited.contains(&id.subtopology)
     }
 
+    /// Decides after a step whether the next commit waits.
+    pub(super) fn postpone_commit(&mut self) {
+        if self.is_paused || self.retry != RetryState::Healthy {
+            self.commits.not_before = None;
+        } else if std::mem::take(&mut self.commits.has_progress) {
+            let backlog = || self.tasks.backlog(&self.inputs.consumer);
+            self.commits.not_before = self.commits.catch_up.on_progress(Instant::now(), backlog);
+        }
+    }
+
     pub(super) fn due_commit(&self) -> Option<Scope> {
         let now = Instant::now();
-        if self.group.is_rebalancing() {
+        if self.group.is_rebalancing() || Some(now) < self.commits.not_before {
             return None;
         }
         if now >= self.commits.due_at {
@@ -95,7 +122,7 @@ impl StreamThread {
         } else {
             self.commits.due_at
         };
-        due.saturating_duration_since(Instant::now())
+        due.max(self.commits.not_before.unwrap_or(due)).saturating_duration_since(Instant::now())
     }
 
     /// Commits what the tasks have done. If that is not possible for now, returns why, and the tasks rest until it is
@@ -135,8 +162,15 @@ impl StreamThread {
             (scope == Scope::All || self.is_awaited(id))
                 && self.tasks.active[id].needs_commit(&self.inputs.consumer)
         });
+        let deadline =
+            Some(Instant::now() + MAX_CLOSING_TIME.min(self.shared.producer.config.transaction_timeout / 10));
         for id in &ids {
-            self.tasks.active.get_mut(id).expect("it was there a moment ago").task.close_windows();
+            self.tasks
+                .active
+                .get_mut(id)
+                .expect("it was there a moment ago")
+                .task
+                .close_windows_until(deadline);
         }
         self.drain(ids.clone()).await?;
         let mut pending = PendingCommit { scope, commits: Vec::new(), offsets: BTreeMap::new() };
@@ -232,7 +266,7 @@ impl StreamThread {
                 Some((topic, last.outcome()?.ok()?.offset? + 1))
             });
             batches.push(running.task.end_commit(commit, &ends.collect_map()));
-            running.has_worked = false;
+            running.has_worked = running.task.has_due_results();
             self.tasks.uncommitted -= std::mem::take(&mut running.uncommitted);
         }
         if !batches.is_empty() {
@@ -281,6 +315,7 @@ impl StreamThread {
         if self.tasks.opening().next().is_none() && (has_advanced || self.is_paused || is_idle()) {
             self.retry.on_progress(now);
         }
+        self.commits.catch_up.on_commit(now, || self.tasks.backlog(&self.inputs.consumer));
         let interval = self.shared.config.commit_interval();
         self.commits.due_at =
             now + if self.retry == RetryState::Healthy { interval } else { interval.min(RESTART_PAUSE) };

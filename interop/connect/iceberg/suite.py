@@ -1,0 +1,47 @@
+"""Runs the checks of the suites for Iceberg, and prints one line of JSON for each.
+
+Usage: suite.py quick|long|speed FOLDER [PART OF A NAME]
+
+The environment has MAINSTEM_BINARY, ICEBERG_CLASSES, CONNECT_CLASSES and SEAWEEDFS. PYTHONPATH has the folder of the suite `files`.
+"""
+
+import os
+import sys
+from pathlib import Path
+
+import apache
+import capture
+import catalogs
+import changes
+import foreign
+import speed
+from stage import Stage
+
+
+def main(kind: str, stage: Stage) -> None:
+    stage.start()
+    # Importing it needs the address of the broker.
+    from run import check
+
+    if kind == "speed":
+        check(speed.appends_beside_apaches_sink, stage)
+        check(speed.upserts, stage)
+        return
+    if kind == "quick":
+        check(catalogs.commits_with_lost_responses_count_once, stage)
+        check(catalogs.records_choose_their_tables, stage)
+        check(changes.changes_without_rows_are_applied_or_stop_the_task, stage)
+    else:
+        check(apache.both_sinks_write_the_same_tables, stage)
+        check(foreign.tables_of_the_java_library_take_all_types, stage)
+        check(foreign.copied_row_groups_keep_their_rows_and_bounds, stage)
+        check(foreign.upserts_go_on_beside_another_writer, stage)
+        check(catalogs.a_silent_catalog_shows_in_the_status, stage)
+        if "SEAWEEDFS" in os.environ:
+            check(catalogs.a_bucket_alone_and_with_a_signed_catalog, stage)
+    check(capture.three_readers_return_the_rows_of_postgres, stage, 6 if kind == "quick" else 100)
+
+
+if __name__ == "__main__":
+    with Stage(Path(sys.argv[2])) as running_stage:
+        main(sys.argv[1], running_stage)
