@@ -214,7 +214,7 @@ fn report(results: &[SuiteResult<'_>], tools: &Tools) -> Result<()> {
     }
     let (mut passed, mut failed, mut skipped, mut ignored) = (0, 0, 0, 0);
     for SuiteResult { session, .. } in results {
-        session.failed.iter().for_each(|name| println!("FAILED {}: {name}", session.suite));
+        session.failed.iter().for_each(|failure| println!("FAILED {}: {failure}", session.suite));
         passed += session.passed;
         failed += session.failed.len();
         skipped += session.skipped;

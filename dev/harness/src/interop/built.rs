@@ -139,12 +139,11 @@ pub(super) fn check_tests(
     );
     session.count_ignored(&ignored(program)?, results.iter().map(|(name, _)| *name));
     for (name, result) in results {
-        let output = outcome.stdout.split(&format!("---- {name} stdout ----\n")).nth(1);
-        let output = output.and_then(|output| output.trim_start().split("\n\n").next()).unwrap_or_default();
+        let output = output_of(name, &outcome.stdout);
         let passed = result == "ok" && !output.starts_with("skipped: ");
         session.check(name, || if passed { Ok(()) } else { Err(anyhow!("{result}\n{output}")) });
         if passed && !output.is_empty() && session.selected(name) {
-            println!("            {output}");
+            println!("            {}", output.split("\n\n").next().unwrap_or_default());
         }
     }
     Ok(())
@@ -155,9 +154,23 @@ fn results(output: &str) -> impl Iterator<Item = (&str, &str)> {
     output.lines().filter_map(|line| line.strip_prefix("test ")?.split_once(" ... "))
 }
 
+/// Returns what one test has printed, with its panic.
+fn output_of<'a>(name: &str, output: &'a str) -> &'a str {
+    let rest = output.split_once(&format!("---- {name} stdout ----\n")).unwrap_or_default().1;
+    let ends = ["\n---- ", "\nsuccesses:\n", "\nfailures:\n"].into_iter().filter_map(|end| rest.find(end));
+    rest[..ends.min().unwrap_or(rest.len())].trim()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_output_of_a_test_has_the_panic_behind_an_empty_line() {
+        let output =
+            "---- a stdout ----\nstep\n\npanicked\n\n---- b stdout ----\n\nwhy\n\n\nfailures:\n    a\n";
+        assert_eq!(["a", "b", "c"].map(|name| output_of(name, output)), ["step\n\npanicked", "why", ""]);
+    }
 
     #[test]
     fn results_have_the_reasons_of_ignored_tests() {

@@ -15,6 +15,8 @@ use std::{
 
 /// How long a client may take for what should be done in a moment, on a busy machine.
 pub(super) const CLIENT_TIMEOUT: Duration = Duration::from_secs(60);
+/// How much of an error the closing list repeats. CI may show only the end of its log.
+const REPEATED_LINES: usize = 5;
 
 #[derive(Debug)]
 pub(super) struct Session<'a> {
@@ -23,6 +25,7 @@ pub(super) struct Session<'a> {
     pub(super) passed: u32,
     /// Checks that passed at their second try.
     pub(super) second_tries: u32,
+    /// The name of each failed check, with the last lines of its error.
     pub(super) failed: Vec<String>,
     /// Checks that cannot run here.
     pub(super) skipped: u32,
@@ -75,7 +78,9 @@ impl<'a> Session<'a> {
     pub(super) fn fail(&mut self, name: &str, error: &anyhow::Error) {
         let why = format!("{error:#}").replace('\n', "\n            ");
         println!("    FAILED  {}: {name}\n            {why}", self.suite);
-        self.failed.push(name.to_owned());
+        let end = steps::tail(why.trim_end(), REPEATED_LINES);
+        let end = end.lines().map(|line| format!("    {:.200}", line.trim()));
+        self.failed.push([name.to_owned()].into_iter().chain(end).collect::<Vec<_>>().join("\n"));
     }
 
     /// Reports a check that cannot run here.
