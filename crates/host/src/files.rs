@@ -37,6 +37,11 @@ pub trait FileSystem: Send + Sync + Debug {
     fn open_uncached(&self, path: &Path) -> io::Result<Arc<dyn LogFile>> {
         self.open(path, Access::ReadOnly)
     }
+    /// Creates or empties a file whose writes go past the page cache, as long as they cover whole [sectors](SECTOR_BYTES). They still
+    /// need a sync. A file system that cannot do this opens the file in the ordinary way.
+    fn create_uncached(&self, path: &Path) -> io::Result<Arc<dyn LogFile>> {
+        self.open(path, Access::Fresh)
+    }
     /// Reads a whole file.
     fn read(&self, path: &Path) -> io::Result<Vec<u8>>;
     /// What lies in a folder, by name.
@@ -199,6 +204,9 @@ pub fn write_all_at(
     }
     Ok(())
 }
+
+/// The smallest write that most disks take.
+pub const SECTOR_BYTES: usize = 512;
 
 /// Most buffers that one write takes.
 pub const MAX_BUFFERS: usize = 1024;

@@ -65,6 +65,10 @@ impl FileSystem for ReclaimingFileSystem {
         self.with_room(|| self.inner.open_uncached(path))
     }
 
+    fn create_uncached(&self, path: &Path) -> io::Result<Arc<dyn LogFile>> {
+        self.with_room(|| self.inner.create_uncached(path))
+    }
+
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
         self.with_room(|| self.inner.read(path))
     }

@@ -25,7 +25,7 @@ pub(crate) use replay::replay;
 use crate::{
     Error,
     directory::Directory,
-    fs::{self, Access, LogFile},
+    fs::{self, LogFile, SECTOR_BYTES},
     names::{self, suffix},
     open_files::FileKind,
     parallel,
@@ -94,6 +94,8 @@ struct OpenFile {
     end: u64,
     /// Where the zeros behind them end.
     length: u64,
+    /// The bytes from the last sector boundary up to `end`. The next write repeats them.
+    last_sector: Vec<u8>,
 }
 
 /// What may be on the disk.
@@ -183,10 +185,9 @@ impl WriteAheadLog {
         *next_number += 1;
         self.contents.lock().files.push(name);
         let path = name.path_in(&directory.path);
-        let file =
-            directory.fs.open(&path, Access::Fresh).map_err(|error| failed(directory, &path, &error))?;
+        let file = directory.fs.create_uncached(&path).map_err(|error| failed(directory, &path, &error))?;
         directory.sync_names()?;
-        Ok(OpenFile { name, file, end: 0, length: 0 })
+        Ok(OpenFile { name, file, end: 0, length: 0, last_sector: Vec::new() })
     }
 
     /// Sees to it that no entry of these segments is left, also after a loss of power. The caller holds the log's flush lock.
@@ -318,19 +319,26 @@ fn segment_path(directory: &Directory, folder: &str, base: Offset) -> PathBuf {
 }
 
 impl OpenFile {
+    /// Writes whole sectors past the page cache, which would send at least a page to the disk for each round.
     fn append(&mut self, directory: &Directory, entries: &[(&Files, Entry)]) -> Result<(), Error> {
-        let mut bytes = Vec::with_capacity(entries.iter().map(|(_, entry)| entry.encoded_len()).sum());
+        let start = self.end - self.last_sector.len() as u64;
+        let entry_bytes: usize = entries.iter().map(|(_, entry)| entry.encoded_len()).sum();
+        let mut bytes = Vec::with_capacity(entry_bytes + 2 * SECTOR_BYTES);
+        bytes.extend_from_slice(&self.last_sector);
         entries.iter().for_each(|(_, entry)| entry.encode(self.name.marker, &mut bytes));
-        let end = self.end + bytes.len() as u64;
+        let end = start + bytes.len() as u64;
+        let last_sector = bytes.as_chunks::<SECTOR_BYTES>().1.to_vec();
         if end > self.length && bytes.len() < LARGE_ROUND_BYTES {
             let zeros = end.clamp(*ZEROS_AHEAD.start(), *ZEROS_AHEAD.end());
             bytes.resize(bytes.len() + zeros as usize, 0);
         }
+        bytes.resize(bytes.len().next_multiple_of(SECTOR_BYTES), 0);
         let path = || self.name.path_in(&directory.path);
-        fs::write_all_at(&*self.file, &mut [IoSlice::new(&bytes)], self.end)
+        fs::write_all_at(&*self.file, &mut [IoSlice::new(&bytes)], start)
             .map_err(|error| failed(directory, &path(), &error))?;
         self.file.sync().map_err(|error| directory.fatal(&path(), &error))?;
-        (self.end, self.length) = (end, self.length.max(self.end + bytes.len() as u64));
+        (self.end, self.length) = (end, self.length.max(start + bytes.len() as u64));
+        self.last_sector = last_sector;
         Ok(())
     }
 }

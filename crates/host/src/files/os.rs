@@ -46,6 +46,14 @@ impl FileSystem for OsFileSystem {
         self.open(path, Access::ReadOnly)
     }
 
+    #[cfg(target_os = "linux")]
+    fn create_uncached(&self, path: &Path) -> io::Result<Arc<dyn LogFile>> {
+        if *IS_TRACKED {
+            return self.open(path, Access::Fresh);
+        }
+        Ok(Arc::new(super::uncached::UncachedFile::create(path)?))
+    }
+
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
         retry(&|| fs::read(literal_path(path)))
     }

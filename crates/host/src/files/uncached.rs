@@ -1,11 +1,12 @@
-//! Reading a file past the page cache (`O_DIRECT`), for which memory, position and length must be aligned.
+//! Reading and writing a file past the page cache (`O_DIRECT`), for which memory, position and length must be aligned.
 use super::LogFile;
 use rustix::{
     fs::{Mode, OFlags},
     io::Errno,
 };
 use std::{
-    io::{self, IoSlice},
+    fs::File,
+    io::{self, IoSlice, Write},
     os::fd::OwnedFd,
     path::Path,
 };
@@ -13,7 +14,6 @@ use std::{
 /// A multiple of the sector size of common disks.
 const ALIGNMENT: usize = 4096;
 
-/// A file that can only be read.
 #[derive(Debug)]
 pub(super) struct UncachedFile(OwnedFd);
 
@@ -29,12 +29,18 @@ impl UncachedFile {
         }
     }
 
+    /// Creates or empties a file. Without direct I/O it uses the page cache.
+    pub(super) fn create(path: &Path) -> io::Result<Self> {
+        let file = File::options().read(true).write(true).create(true).truncate(true).open(path)?;
+        let _ = rustix::fs::fcntl_setfl(&file, OFlags::DIRECT);
+        Ok(Self(file.into()))
+    }
+
     fn read(&self, buffer: &mut Vec<u8>, length: usize, position: u64) -> Result<(), Errno> {
         let skipped = (position % ALIGNMENT as u64) as usize;
         let wanted = (skipped + length).next_multiple_of(ALIGNMENT);
-        let mut memory = vec![0_u8; wanted + ALIGNMENT];
-        let start = memory.as_ptr().addr().wrapping_neg() % ALIGNMENT;
-        let blocks = &mut memory[start..start + wanted];
+        let mut memory = Vec::new();
+        let blocks = aligned(&mut memory, wanted);
         let mut filled = 0;
         // Only the end of the file is a part of a block.
         while filled < wanted && filled.is_multiple_of(ALIGNMENT) {
@@ -51,29 +57,62 @@ impl UncachedFile {
     }
 }
 
+/// Grows `memory`, and returns `length` bytes of it at an aligned address.
+fn aligned(memory: &mut Vec<u8>, length: usize) -> &mut [u8] {
+    *memory = vec![0; length + ALIGNMENT];
+    let start = memory.as_ptr().addr().wrapping_neg() % ALIGNMENT;
+    &mut memory[start..start + length]
+}
+
 impl LogFile for UncachedFile {
     fn read_at(&self, buffer: &mut Vec<u8>, length: usize, position: u64) -> io::Result<()> {
         Ok(self.read(buffer, length, position)?)
     }
 
-    fn write_at(&self, _buffers: &[IoSlice<'_>], _position: u64) -> io::Result<usize> {
-        Err(Errno::BADF.into())
+    fn write_at(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<usize> {
+        let mut memory = Vec::new();
+        let bytes = aligned(&mut memory, buffers.iter().map(|buffer| buffer.len()).sum());
+        let mut unfilled = &mut *bytes;
+        buffers.iter().try_for_each(|buffer| unfilled.write_all(buffer))?;
+        match rustix::io::pwrite(&self.0, bytes, position) {
+            // The write is not aligned for this disk. It and all later ones go through the page cache.
+            Err(Errno::INVAL | Errno::OPNOTSUPP) => {
+                rustix::fs::fcntl_setfl(&self.0, OFlags::empty())?;
+                Ok(rustix::io::pwrite(&self.0, bytes, position)?)
+            }
+            written => Ok(written?),
+        }
     }
 
-    fn set_len(&self, _length: u64) -> io::Result<()> {
-        Err(Errno::BADF.into())
+    fn set_len(&self, length: u64) -> io::Result<()> {
+        Ok(rustix::fs::ftruncate(&self.0, length)?)
     }
 
     fn reserve(&self, _position: u64, _length: u64) {}
 
     fn sync(&self) -> io::Result<()> {
-        Ok(())
+        Ok(rustix::io::retry_on_intr(|| rustix::fs::fdatasync(&self.0))?)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::files::{FileSystem, OsFileSystem};
+    use crate::files::{FileSystem, OsFileSystem, write_all_at};
+    use std::io::IoSlice;
+
+    #[test]
+    fn whole_sectors_and_parts_of_them_can_be_written() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("file");
+        let (file, mut expected) = (OsFileSystem.create_uncached(&path).unwrap(), vec![0; 8192]);
+        for (byte, range) in [(1, 0..8192), (2, 512..1536), (3, 1024..4608), (4, 700..703), (5, 0..512)] {
+            expected[range.clone()].fill(byte);
+            let (head, rest) = expected[range.clone()].split_at(1);
+            write_all_at(&*file, &mut [head, rest].map(IoSlice::new), range.start as u64).unwrap();
+            file.sync().unwrap();
+            assert!(std::fs::read(&path).unwrap() == expected, "{range:?}");
+        }
+    }
 
     #[test]
     fn any_part_of_a_file_can_be_read() {
