@@ -19,6 +19,10 @@ use std::{
     },
 };
 
+/// The most appends that all tails keep together. Each takes about 150 bytes that the budget does not count, which is more than a
+/// small batch has.
+const MAX_GROUPS: usize = 1 << 15;
+
 /// A batch in one or two pieces.
 #[derive(Clone, Debug)]
 pub(crate) struct CachedBatch {
@@ -69,6 +73,18 @@ impl TailCache {
         self.used.load(Relaxed)
     }
 
+    fn add_group(&self, tail: &Arc<Tail>, until: u64) {
+        let mut order = self.order.lock();
+        let oldest = if order.len() < MAX_GROUPS { None } else { order.pop_front() };
+        order.push_back((Arc::downgrade(tail), until));
+        drop(order);
+        if let Some((tail, until)) = oldest
+            && let Some(tail) = tail.upgrade()
+        {
+            tail.drop_front(until);
+        }
+    }
+
     fn evict(&self) {
         while self.used.load(Relaxed) > self.budget {
             // Only one lock at a time: another log's tail must not wait for this one's.
@@ -117,7 +133,7 @@ impl Tail {
             inner.next_number
         };
         if retained > 0 {
-            self.cache.order.lock().push_back((Arc::downgrade(self), until));
+            self.cache.add_group(self, until);
             self.cache.evict();
         }
     }
@@ -266,6 +282,15 @@ mod tests {
         append(&b, [batch(20, 200)]);
         assert_eq!(cache.used(), 40);
         assert!(a.read(&read(10, 99, 99, true)).is_some());
+    }
+
+    #[test]
+    fn small_batches_are_limited_by_their_number() {
+        let cache = TailCache::new(1 << 20);
+        let tail = followed(&cache);
+        (0..=MAX_GROUPS as i64).for_each(|number| append(&tail, [batch(number * 10, 1)]));
+        assert_eq!((cache.used(), cache.order.lock().len()), (MAX_GROUPS, MAX_GROUPS));
+        assert!(tail.read(&read(0, 9, 99, true)).is_none() && tail.read(&read(10, 9, 99, true)).is_some());
     }
 
     #[test]
