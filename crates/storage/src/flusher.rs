@@ -11,6 +11,7 @@ use base::Offset;
 use host::threads::Threads;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::{
+    cell::RefCell,
     collections::{HashMap, HashSet, VecDeque},
     fmt, io,
     sync::Arc,
@@ -19,6 +20,34 @@ use std::{
 
 /// Logs that are flushed at the same time.
 const THREADS: usize = 4;
+
+/// Requests for a round, by flusher.
+type RoundRequests = Vec<(Arc<Flusher>, Vec<Waiter>)>;
+
+thread_local! {
+    /// Set while the thread is in [`batch_flushes`].
+    static BATCH: RefCell<Option<RoundRequests>> = const { RefCell::new(None) };
+}
+
+/// Holds back the small flushes that `work` requests until it returns, so that they share one sync. Otherwise the first of them would
+/// start a round alone. `work` must not wait for a flush.
+pub fn batch_flushes<T>(work: impl FnOnce() -> T) -> T {
+    let _guard = BatchGuard { outer: BATCH.replace(Some(Vec::new())) };
+    work()
+}
+
+/// Submits the batch, also after a panic.
+struct BatchGuard {
+    outer: Option<RoundRequests>,
+}
+
+impl Drop for BatchGuard {
+    fn drop(&mut self) {
+        for (flusher, waiters) in BATCH.replace(self.outer.take()).unwrap_or_default() {
+            flusher.enqueue(Turn::Round, waiters);
+        }
+    }
+}
 
 #[derive(Debug)]
 pub(crate) struct Flusher {
@@ -99,14 +128,32 @@ impl Flusher {
     pub(crate) fn flush(self: &Arc<Self>, log: Arc<Log>, up_to: Offset, done: FlushCallback) {
         self.directory.wal.note_flush(log.number());
         let turn = if log.fits_round(&self.directory) { Turn::Round } else { Turn::Log(log.number()) };
+        let waiter = Waiter { log, up_to, done };
+        if turn == Turn::Round
+            && let Some(mut batch) = BATCH.take()
+        {
+            match batch.iter_mut().find(|(flusher, _)| Arc::ptr_eq(flusher, self)) {
+                Some((_, waiters)) => waiters.push(waiter),
+                None => batch.push((Arc::clone(self), vec![waiter])),
+            }
+            return BATCH.set(Some(batch));
+        }
+        self.enqueue(turn, [waiter]);
+    }
+
+    fn enqueue(self: &Arc<Self>, turn: Turn, waiters: impl IntoIterator<Item = Waiter>) {
         let mut queue = self.queue.lock();
         if queue.stopped {
             drop(queue);
-            return done(Err(Error::Closed(log.partition().clone())));
+            for Waiter { log, done, .. } in waiters {
+                done(Err(Error::Closed(log.partition().clone())));
+            }
+            return;
         }
         let waiting = &mut queue.work_for(turn).waiting;
-        waiting.push(Waiter { log, up_to, done });
-        if waiting.len() == 1 {
+        let is_first = waiting.is_empty();
+        waiting.extend(waiters);
+        if is_first {
             self.wake_one(queue);
         }
     }

@@ -85,6 +85,7 @@ pub use config::{Durability, LogConfig, StorageOptions};
 pub use descriptors::raise_open_file_limit;
 pub use error::{Error, ProducerError};
 pub use file_records::FileRecords;
+pub use flusher::batch_flushes;
 pub use fs::FileSystem;
 pub use log::{
     DamageSummary, FlushCallback, Gap, Log, LogPin, ReadAhead, ReadAheadStep, Resumption, SegmentFacts,

@@ -84,6 +84,22 @@ fn logs_that_wait_together_share_one_sync() {
 }
 
 #[test]
+fn a_batch_of_flushes_takes_one_sync() {
+    let fs = MemoryFileSystem::new();
+    let (_manager, logs) = sample_with(options(&fs), 20);
+    let (before, (done, outcomes)) = (fs.syncs(), mpsc::channel());
+    mainstem_storage::batch_flushes(move || {
+        for log in logs {
+            append_many(&log, 1);
+            let done = done.clone();
+            log.request_flush(log.log_end_offset(), Box::new(move |result| done.send(result).unwrap()));
+        }
+    });
+    assert_eq!((outcomes.iter().filter(Result::is_ok).count(), fs.syncs() - before), (20, 1));
+    assert_eq!(offsets_on(&worst_crash(&fs)).len(), ALL.len() + 1);
+}
+
+#[test]
 fn large_batches_and_a_single_log_are_written_once() {
     let (fs, _manager, logs) = sample();
     let before = files_ending(&fs, ".wal");

@@ -133,7 +133,8 @@ impl MarkerWriter {
         while !shard.is_closed() {
             let failed = self.write_once(&marker, &partitions).await;
             let Some(((topic, index), code)) = failed.first_key_value() else {
-                return shard.notify(Request::MarkersWritten { id, producer: marker.producer });
+                // If a crash takes the record of the completion, the markers are written again.
+                return shard.notify_unflushed(Request::MarkersWritten { id, producer: marker.producer });
             };
             if begun.elapsed() >= warn_after {
                 warn_after *= 2;
@@ -163,10 +164,11 @@ impl MarkerWriter {
                 leader.map(|leader| (self.other_leaders.send(leader, item(marker, &partitions)), partitions)),
             );
         }
-        let appended: Vec<_> = here
-            .iter()
-            .map(|(topic, index)| ((topic.clone(), index), self.append(topic, index, marker)))
-            .collect();
+        let appended: Vec<_> = storage::batch_flushes(|| {
+            here.iter()
+                .map(|(topic, index)| ((topic.clone(), index), self.append(topic, index, marker)))
+                .collect()
+        });
         for (partition, pending) in appended {
             codes.insert(partition, pending.result().await);
         }

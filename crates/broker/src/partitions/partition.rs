@@ -178,12 +178,17 @@ impl Partition {
             *present = Some(leader);
         }
         self.leader_epoch.store(epoch.0, Release);
-        self.advance();
         // What a crash left behind is as good as new once the disk has it.
+        self.request_flush();
+    }
+
+    /// Commits what is durable, and the rest of the log once it is flushed.
+    pub(crate) fn request_flush(self: &Arc<Self>) {
         let end = self.log.log_end_offset();
         if self.log.durable_end_offset() < end {
             self.commit_once_flushed(end);
         }
+        self.advance();
     }
 
     fn note_replicas(&self, leader: &Leader) {
@@ -345,6 +350,11 @@ impl Partition {
         self.append_all(vec![append]).pop().expect("one batch has one result")
     }
 
+    /// Appends without a flush of its own. If the batch needs one, it is committed with the next append or [`Self::request_flush`].
+    pub(crate) fn append_unflushed(&self, append: Append) -> Result<AppendInfo, storage::Error> {
+        self.append_all_unflushed(vec![append]).pop().expect("one batch has one result")
+    }
+
     /// Appends the marker that ends a transaction. Returns the offset after it.
     pub(crate) fn append_marker(self: &Arc<Self>, marker: &Marker, now_ms: i64) -> Result<Offset, ErrorCode> {
         let Marker { producer, end, coordinator_epoch, version } = *marker;
@@ -371,6 +381,15 @@ impl Partition {
         self: &Arc<Self>,
         appends: Vec<Append>,
     ) -> Vec<Result<AppendInfo, storage::Error>> {
+        let results = self.append_all_unflushed(appends);
+        let flushed = results.iter().flatten().filter(|info| !info.durable);
+        if let Some(last) = flushed.map(|info| info.last_offset).max() {
+            self.commit_once_flushed(last.next());
+        }
+        results
+    }
+
+    fn append_all_unflushed(&self, appends: Vec<Append>) -> Vec<Result<AppendInfo, storage::Error>> {
         let results = self.log.append_all_as_leader(appends);
         let appended = || results.iter().flatten();
         if self.has_followers.load(Relaxed) && appended().next().is_some() {
@@ -378,10 +397,6 @@ impl Partition {
         }
         if appended().any(|info| info.durable) {
             self.advance();
-        }
-        let flushed = appended().filter(|info| !info.durable);
-        if let Some(last) = flushed.map(|info| info.last_offset).max() {
-            self.commit_once_flushed(last.next());
         }
         results
     }

@@ -160,7 +160,7 @@ pub(crate) async fn begin_all(
         // Boxed, so that the future of other requests stays small.
         accepted = Box::pin(transactional::admit(&mut all, accepted)).await;
     }
-    append(&mut all, accepted);
+    storage::batch_flushes(|| append(&mut all, accepted));
     all.into_iter().map(PendingProduce::finish).collect()
 }
 

@@ -26,6 +26,8 @@ use txn::Marker;
 
 /// Pauses between attempts to load a partition.
 const RELOAD: Backoff = Backoff { initial: Duration::from_millis(100), max: Duration::from_secs(30) };
+/// How long records that nobody waits for can wait for the flush of later ones.
+const MAX_FLUSH_DELAY: Duration = Duration::from_millis(500);
 
 type Response<C> = Result<<C as Coordinator>::Reply, <C as Coordinator>::Error>;
 
@@ -60,6 +62,8 @@ struct Inner<C: StateMachine> {
     next_token: u64,
     /// What the shard's task sleeps until.
     wake_at: Option<Instant>,
+    /// When to flush the records of [`CoordinatorShard::notify_unflushed`].
+    flush_at: Option<Instant>,
 }
 
 impl<C: StateMachine> fmt::Debug for CoordinatorShard<C> {
@@ -82,6 +86,7 @@ impl<C: StateMachine> CoordinatorShard<C> {
             effects: Vec::new(),
             next_token: 0,
             wake_at: None,
+            flush_at: None,
         };
         Arc::new(Self {
             leader_epoch: partition.leader_epoch(),
@@ -114,7 +119,7 @@ impl<C: StateMachine> CoordinatorShard<C> {
     ) -> Result<impl Future<Output = Response<C>> + Send + use<C>, Unavailable> {
         let response = self.with_lock(|inner| match self.is_closed() {
             true => Err(Unavailable::NotCoordinator),
-            false => inner.submit(self, request),
+            false => inner.submit(self, request, Flush::Immediate),
         })?;
         Ok(async move {
             match response {
@@ -128,10 +133,20 @@ impl<C: StateMachine> CoordinatorShard<C> {
 
     /// Submits a request whose response nobody waits for. While the shard loads, the request is kept until it has.
     pub(crate) fn notify(self: &Arc<Self>, request: C::Request) {
+        self.notify_with(request, Flush::Immediate);
+    }
+
+    /// Like [`Self::notify`], for records that the state machine would write again after a crash. They share the flush of the next
+    /// request that waits for the log.
+    pub(crate) fn notify_unflushed(self: &Arc<Self>, request: C::Request) {
+        self.notify_with(request, Flush::Deferred);
+    }
+
+    fn notify_with(self: &Arc<Self>, request: C::Request, flush: Flush) {
         self.with_lock(|inner| match inner.driver {
             _ if self.is_closed() => {}
             None => inner.deferred.push(request),
-            Some(_) => drop(inner.submit(self, request)),
+            Some(_) => drop(inner.submit(self, request, flush)),
         });
     }
 
@@ -236,7 +251,7 @@ impl<C: StateMachine> CoordinatorShard<C> {
             inner.driver = Some(driver);
             inner.deliver(outcome);
             for request in std::mem::take(&mut inner.deferred) {
-                drop(inner.submit(self, request));
+                drop(inner.submit(self, request, Flush::Immediate));
             }
         });
     }
@@ -258,6 +273,7 @@ impl<C: StateMachine> CoordinatorShard<C> {
             partition: &self.partition,
             leader_epoch: self.leader_epoch,
             options: &self.options,
+            flush: Flush::Immediate,
             now,
         }
     }
@@ -268,25 +284,38 @@ impl<C: StateMachine> Inner<C> {
         &mut self,
         shard: &CoordinatorShard<C>,
         request: C::Request,
+        flush: Flush,
     ) -> Result<Submission<C>, Unavailable> {
         let now = now();
         let reason = if self.has_failed { Unavailable::NotCoordinator } else { Unavailable::Loading };
         let driver = self.driver.as_mut().ok_or(reason)?;
         let token = Token(self.next_token);
         self.next_token += 1;
-        let mut outcome = driver.step(&mut shard.log(now), now, token, request);
-        let wake_at = driver.wake_at();
+        let mut outcome = driver.step(&mut PartitionLog { flush, ..shard.log(now) }, now, token, request);
+        if flush == Flush::Deferred {
+            self.flush_at.get_or_insert(now.instant + MAX_FLUSH_DELAY);
+        }
+        let wake_at = driver.wake_at().into_iter().chain(self.flush_at).min();
         if wake_at.is_some_and(|at| self.wake_at.is_none_or(|planned| at < planned)) {
             shard.waiter.wake();
         }
         let own = outcome.answers.extract_if(.., |answer| answer.token == token).next();
         self.deliver(outcome);
-        if let Some(answer) = own {
-            return Ok(Submission::Ready(answer.reply));
+        let submission = match own {
+            Some(answer) => Submission::Ready(answer.reply),
+            None => {
+                let (sender, receiver) = oneshot::channel();
+                if flush == Flush::Immediate {
+                    self.waiting.insert(token, sender);
+                }
+                Submission::Waiting(receiver)
+            }
+        };
+        // Any response may depend on the deferred records.
+        if !self.waiting.is_empty() && self.flush_at.take().is_some() {
+            shard.partition.request_flush();
         }
-        let (sender, receiver) = oneshot::channel();
-        self.waiting.insert(token, sender);
-        Ok(Submission::Waiting(receiver))
+        Ok(submission)
     }
 
     /// Releases what is committed and runs the timers that are due. Returns when to poll again.
@@ -296,7 +325,12 @@ impl<C: StateMachine> Inner<C> {
         let now = now();
         let committed = driver.committed(shard.partition.high_watermark());
         let ticked = driver.tick(&mut shard.log(now), now);
-        self.wake_at = driver.wake_at();
+        if self.flush_at.take_if(|at| *at <= now.instant).is_some() {
+            shard.partition.request_flush();
+        }
+        // A time that is no longer needed stays. Otherwise each request would wake the task to tell it its commit deadline.
+        let planned = self.wake_at.filter(|at| *at > now.instant);
+        self.wake_at = [driver.wake_at(), self.flush_at, planned].into_iter().flatten().min();
         self.deliver(committed);
         self.deliver(ticked);
         self.wake_at
@@ -313,11 +347,19 @@ impl<C: StateMachine> Inner<C> {
     }
 }
 
+/// When appended records are flushed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Flush {
+    Immediate,
+    Deferred,
+}
+
 /// The partition as the core's driver writes to it.
 struct PartitionLog<'a> {
     partition: &'a Arc<Partition>,
     leader_epoch: LeaderEpoch,
     options: &'a RuntimeOptions,
+    flush: Flush,
     now: Now,
 }
 
@@ -345,7 +387,11 @@ impl coordinator::Log for PartitionLog<'_> {
         }
         let mut append = Append::new(builder.build(), self.leader_epoch, self.now.unix_ms);
         append.origin = AppendOrigin::Coordinator;
-        match self.partition.append(append) {
+        let appended = match self.flush {
+            Flush::Immediate => self.partition.append(append),
+            Flush::Deferred => self.partition.append_unflushed(append),
+        };
+        match appended {
             Ok(info) => Ok(info.first_offset),
             Err(storage::Error::BatchTooLarge { .. }) => Err(Refusal::TooLarge),
             Err(

@@ -131,6 +131,23 @@ async fn effects_come_back_as_requests_until_the_shard_is_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn unflushed_records_are_committed_with_the_next_request_or_by_themselves() {
+    let server = TestServer::start(&[]).await;
+    server.connect().create_with("t", 1, &[("mainstem.durability", "flush")]);
+    let partition = server.services().topics.partition("t", 0).unwrap();
+    let threads = server.node().host.threads.clone();
+    let runtime = CoordinatorRuntime::new(OPTIONS, threads, Counter::default, |_, _| {});
+    runtime.lead(&partition);
+    let shard = runtime.shard(0).unwrap();
+    shard.notify_unflushed(Request::Increment { remaining: 0 });
+    assert_eq!(shard.submit(Request::Increment { remaining: 0 }).unwrap().await, Ok(1));
+    assert_eq!(partition.log.flushed_offset(), Offset(2));
+    shard.notify_unflushed(Request::Increment { remaining: 0 });
+    testkit::eventually("it is committed", || (partition.high_watermark() == Offset(3)).then_some(()));
+    assert_eq!(partition.log.flushed_offset(), Offset(3));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_load_that_fails_is_repeated_with_a_new_state_machine() {
     let server = TestServer::start(&[]).await;
     server.connect().create("t", 1);
