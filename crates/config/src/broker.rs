@@ -23,6 +23,7 @@ mod sasl;
 mod security;
 mod server;
 mod share_coordinator;
+mod silence;
 mod ssl;
 mod transaction;
 
@@ -42,6 +43,7 @@ pub use sasl::{OAuthBearerConfig, SaslConfig};
 pub(crate) use security::{is_for_listeners, names_java_code};
 pub use server::ServerConfig;
 pub use share_coordinator::ShareCoordinatorConfig;
+pub use silence::SilenceConfig;
 pub use ssl::SslConfig;
 pub use transaction::TransactionConfig;
 
@@ -53,7 +55,7 @@ use std::sync::LazyLock;
 pub(crate) static SECTIONS: LazyLock<Vec<(&'static str, Vec<Setting>)>> = LazyLock::new(|| {
     let both = |typed: &[Setting], known: Vec<Setting>| [typed.to_vec(), known].concat();
     vec![
-        ("The node", both(NodeConfig::settings(), node::known())),
+        ("The node", [NodeConfig::settings(), SilenceConfig::settings(), &node::known()].concat()),
         ("Listeners and connections", both(NetworkConfig::settings(), network::known())),
         ("Logs", both(LogConfig::settings(), log::known())),
         ("Defaults for topics", log_defaults::known()),

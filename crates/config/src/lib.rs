@@ -43,7 +43,7 @@ pub use broker::{
     AuthorizerConfig, BackupConfig, CleanerConfig, ClientQuotaConfig, DelegationTokenConfig, GroupConfig,
     LogConfig, MissingFeature, ModernGroupConfig, NetworkConfig, NodeConfig, OAuthBearerConfig, QuorumConfig,
     QuotaConfig, ReplicaSelector, ReplicationConfig, SaslConfig, ServerConfig, ShareCoordinatorConfig,
-    SslConfig, TransactionConfig, WithoutEffect,
+    SilenceConfig, SslConfig, TransactionConfig, WithoutEffect,
 };
 pub use error::Error;
 pub use group::{GroupSettings, ShareOffsetReset};

@@ -29,6 +29,7 @@ mod testing;
 mod tests;
 mod topic_name;
 mod topics;
+mod witness;
 
 pub use brokers::{
     Heartbeat, HeartbeatReply, RegisterBroker, RegisteredBroker, fence_broker, heartbeat, register_broker,
@@ -54,6 +55,7 @@ pub use topics::{
     CreateOptions, CreatedTopic, ManualAssignment, NewPartitions, NewTopic, TopicDefaults, TopicRef,
     create_partitions, create_topics, delete_topics,
 };
+pub use witness::{Keepalive, SilentNode, Witness};
 
 /// Most records that one user's request may make, and most partitions that it may create.
 pub const MAX_RECORDS_PER_REQUEST: usize = 10_000;

@@ -10,14 +10,14 @@
 //! start most of the reading.
 //!
 //! Invariants: only committed records enter the image; images only move forward.
-use crate::{ControllerAt, Error, MetadataFeed, disk, feed, node::LOG_DIR};
+use crate::{ControllerAt, Error, MetadataFeed, VoterEndpoint, disk, feed, node::LOG_DIR};
 use base::{NodeId, Offset};
 use host::{Host, network::Network};
 use metadata::MetadataImage;
 use position::{Position, Reader};
 use protocol::{DescribeClusterRequest, ErrorCode};
 use run::{Checkpoints, Controllers, Run, Search, newest_checkpoint};
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 use tokio::{sync::watch, time::Instant};
 use transport::{Address, Config, Credentials, Dialer};
 use uuid::Uuid;
@@ -92,11 +92,13 @@ pub struct Observer {
     feed: MetadataFeed,
     progress: watch::Receiver<Progress>,
     stop: Arc<watch::Sender<bool>>,
+    leader_hints: watch::Sender<Option<ControllerAt>>,
 }
 
 #[derive(Debug, Default)]
 struct Progress {
     is_caught_up: bool,
+    voters: BTreeMap<NodeId, Vec<VoterEndpoint>>,
     last_failure: Option<transport::Error>,
     /// Why the observer cannot go on.
     ended: Option<Arc<Error>>,
@@ -128,6 +130,7 @@ impl Observer {
         let (progress, progress_receiver) = watch::channel(Progress::default());
         let (voter_set, voter_set_receiver) = watch::channel(position.voter_set());
         let (stop, stopped) = watch::channel(false);
+        let leader_hints = watch::Sender::new(None);
         let run = Run {
             position,
             controllers: Controllers::new(&config, credentials),
@@ -136,6 +139,7 @@ impl Observer {
             voter_set,
             progress,
             stop: stopped,
+            leader_hints: leader_hints.subscribe(),
             checkpoints: Checkpoints::new(&config, last_end),
             search: Search::default(),
         };
@@ -144,6 +148,7 @@ impl Observer {
             feed: feed::MetadataFeed::new(image_receiver, leader_receiver, voter_set_receiver),
             progress: progress_receiver,
             stop: Arc::new(stop),
+            leader_hints,
         };
         observer.catch_up(&config.controllers).await?;
         Ok(observer)
@@ -166,6 +171,16 @@ impl Observer {
     /// The committed metadata, and where the leading controller is.
     pub fn feed(&self) -> MetadataFeed {
         self.feed.clone()
+    }
+
+    /// Returns the voters that the log names, and where they listen.
+    pub fn voter_endpoints(&self) -> BTreeMap<NodeId, Vec<VoterEndpoint>> {
+        self.progress.borrow().voters.clone()
+    }
+
+    /// Notes that a controller says that it leads. A request to an earlier leader is then given up before its timeout.
+    pub fn note_leader(&self, leader: ControllerAt) {
+        self.leader_hints.send_replace(Some(leader));
     }
 
     /// Waits for the end: a shutdown, or that this node cannot follow the controllers any more.

@@ -4,6 +4,7 @@
 //! - A follower knows no leader after the same silence. openraft would name the last one for ever.
 //! - A follower also keeps a connection to the leader. When that closes and a new one is refused, the leader's process has ended. The
 //!   follower then drops the leader's lease, and stands for election without waiting for a timeout.
+//! - It does the same when the node [suspects](Quorum::set_suspects) the leader, and no message of Raft contradicts that.
 //!
 //! A false alarm disturbs nobody: an election begins with a pre-vote, which every voter refuses that still has its leader.
 //!
@@ -19,13 +20,14 @@ use crate::{
     state_machine::StateMachine,
     timeouts::Timers,
 };
+use base::NodeId;
 use openraft::{
     Raft,
     async_runtime::watch::WatchReceiver as _,
     metrics::RaftServerMetrics,
     raft::{TransferLeaderRequest, VoteRequest},
 };
-use std::{convert::Infallible, future::pending, io, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, convert::Infallible, future::pending, io, sync::Arc, time::Duration};
 use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout},
@@ -46,6 +48,8 @@ pub(crate) struct LeaderContact {
     /// When the leader's last message came.
     last_message: parking_lot::Mutex<Option<Instant>>,
     absence: watch::Sender<Absence>,
+    /// The nodes whose keepalives have stopped.
+    suspects: watch::Sender<BTreeSet<NodeId>>,
 }
 
 /// Why the leader of a term counts as gone.
@@ -54,17 +58,22 @@ pub(crate) struct Absence {
     term: u64,
     is_silent: bool,
     refuses_connections: bool,
+    is_suspect: bool,
 }
 
 impl Absence {
     pub(crate) fn is_of(self, term: u64) -> bool {
-        self.term == term && (self.is_silent || self.refuses_connections)
+        self.term == term && (self.is_silent || self.refuses_connections || self.is_suspect)
     }
 }
 
 impl LeaderContact {
     pub(crate) fn note_message(&self) {
         *self.last_message.lock() = Some(Instant::now());
+    }
+
+    fn has_message_within(&self, time: Duration) -> bool {
+        self.last_message.lock().is_some_and(|at| at.elapsed() < time)
     }
 
     pub(crate) fn absence(&self) -> Absence {
@@ -88,10 +97,15 @@ impl LeaderContact {
 }
 
 impl Quorum {
+    /// Names the nodes that this one no longer hears. If the leader is among them, this voter stands for election before the fetch
+    /// timeout. Call it several times a second, also when nothing has changed.
+    pub fn set_suspects(&self, suspects: BTreeSet<NodeId>) {
+        self.contact().suspects.send_replace(suspects);
+    }
+
     /// Whether this voter follows a leader that is alive. It stands in for openraft's lease, which stays dropped after a false alarm.
     pub(crate) fn has_live_leader(&self) -> bool {
-        let last_message = *self.contact().last_message.lock();
-        let is_recent = last_message.is_some_and(|at| at.elapsed() < self.timers().lease);
+        let is_recent = self.contact().has_message_within(self.timers().lease);
         is_recent && self.leader().is_some() && !self.is_leader()
     }
 }
@@ -167,6 +181,7 @@ impl Watchdog {
                 biased;
                 never = self.count_silence(leadership) => never,
                 never = self.watch_connection(leadership) => never,
+                never = self.watch_suspects(leadership) => never,
             },
         }
     }
@@ -175,7 +190,7 @@ impl Watchdog {
     /// and split the vote, and openraft would wait for seconds then.
     async fn repeat_election(&self, former: &Leadership) {
         let absence = self.contact.absence();
-        let has_ended = absence.term == former.term() && absence.refuses_connections;
+        let has_ended = absence.term == former.term() && (absence.refuses_connections || absence.is_suspect);
         let rank = former.followers().iter().position(|voter| *voter == self.key);
         if let Some(rank) = rank.filter(|_| has_ended) {
             let quarters = u32::try_from(rank + 2).unwrap_or(u32::MAX);
@@ -232,6 +247,30 @@ impl Watchdog {
         }
     }
 
+    async fn watch_suspects(&self, leadership: &Leadership) -> Infallible {
+        let leader = leadership.leader().id;
+        let mut suspects = self.contact.suspects.subscribe();
+        let is_suspect = |suspects: &BTreeSet<NodeId>| {
+            suspects.contains(&leader) && !self.contact.has_message_within(3 * self.timers.heartbeat_interval)
+        };
+        loop {
+            self.contact.update(leadership.term(), |absence| absence.is_suspect = false);
+            // The sender is in `self`, so waiting cannot fail.
+            drop(suspects.wait_for(is_suspect).await);
+            tracing::warn!(%leader, "the leading controller is silent; this one stands for election");
+            let election = async {
+                self.stand_for_election(leadership, Duration::ZERO, |absence| absence.is_suspect = true)
+                    .await;
+                pending::<()>().await;
+            };
+            tokio::select! {
+                biased;
+                _ = suspects.wait_for(|suspects| !is_suspect(suspects)) => {}
+                () = election => {}
+            }
+        }
+    }
+
     async fn watch_connection(&self, leadership: &Leadership) -> Infallible {
         let Some(leader) = leadership.membership.membership().get_node(&leadership.leader()) else {
             return pending().await;
@@ -274,17 +313,27 @@ impl Watchdog {
         Ok(shortest)
     }
 
-    /// Stands for election in turn with the other followers. After a lease, openraft's own timers do that.
+    /// Replaces a leader that refuses connections.
     async fn replace(&self, leadership: &Leadership, round_trip: Duration) {
         let absence = self.contact.absence();
         if absence.term == leadership.term() && absence.refuses_connections {
             return;
         }
         tracing::info!(leader = %leadership.leader().id, "the leading controller refuses connections; another one is elected");
+        self.stand_for_election(leadership, round_trip, |absence| absence.refuses_connections = true).await;
+    }
+
+    /// Stands for election in turn with the other followers. After a lease, openraft's own timers do that.
+    async fn stand_for_election(
+        &self,
+        leadership: &Leadership,
+        round_trip: Duration,
+        note_cause: fn(&mut Absence),
+    ) {
         // This is how a leader that hands over has its lease dropped. It names no successor here.
         let resignation = TransferLeaderRequest::new(leadership.vote, leadership.leader(), None);
         let _ = self.raft.handle_transfer_leader(resignation).await;
-        self.contact.update(leadership.term(), |absence| absence.refuses_connections = true);
+        self.contact.update(leadership.term(), note_cause);
         let followers = leadership.followers();
         let Some(rank) = followers.iter().position(|voter| *voter == self.key) else { return };
         let turns =

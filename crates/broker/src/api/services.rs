@@ -3,7 +3,7 @@ use crate::{
     backups::Backups,
     cluster::{
         controller_client::ControllerClient, lease::Lease, other_brokers::OtherBrokers,
-        producer_ids::ProducerIds, topic_creation::TopicCreator,
+        producer_ids::ProducerIds, silence::SilenceWatch, topic_creation::TopicCreator,
     },
     context::{NodeContext, limits::ClientMemory},
     coordinators::{
@@ -25,6 +25,8 @@ pub(crate) struct Services {
     pub node: Arc<NodeContext>,
     pub controller: Arc<ControllerClient>,
     pub lease: Arc<Lease>,
+    /// `None` unless this node is a controller that takes keepalives.
+    pub silence: Option<Arc<SilenceWatch>>,
     pub other_brokers: OtherBrokers,
     pub producer_ids: Arc<ProducerIds>,
     pub topic_creator: Arc<TopicCreator>,

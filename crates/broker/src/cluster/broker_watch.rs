@@ -3,13 +3,17 @@
 //! Each controller keeps an idle connection to each broker that is not fenced. When a process ends, its operating system closes that
 //! connection and refuses the next one. Both together end the broker's session early ([`Sessions::note_refused`]).
 //!
-//! - A broker that is busy or frozen keeps its sockets, and a machine without power or network sends nothing. Their sessions time out.
+//! - A broker that is busy or frozen keeps its sockets, and a machine without power or network sends nothing. See `silence` for them.
 //! - A refusal counts only at an address that accepted a connection before. A controller may be unable to reach a broker's listener at
 //!   all, because of a firewall or because the advertised address works only for clients.
 //! - Nothing is sent, so no credentials are needed. A listener with TLS or SASL closes such a connection after a while, and the next one
 //!   is accepted.
 //! - Controllers that do not lead watch, too. So a new leader knows that the broker on the former leader's node is gone.
-use crate::context::{NodeContext, security::inter_broker_listener, tasks};
+use crate::context::{
+    NodeContext,
+    security::inter_broker_listener,
+    tasks::{self, AbortOnDrop},
+};
 use ::metadata::{
     BrokerRegistration, Endpoint,
     controller::{Decision, Sessions},
@@ -26,7 +30,6 @@ use std::{
 };
 use tokio::{
     io::AsyncReadExt,
-    task::JoinHandle,
     time::{Instant, sleep, timeout},
 };
 use transport::Backoff;
@@ -62,14 +65,6 @@ struct BrokerWatch {
     broker: NodeId,
     epoch: BrokerEpoch,
     endpoint: Endpoint,
-}
-
-struct AbortOnDrop(JoinHandle<()>);
-
-impl Drop for AbortOnDrop {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
 }
 
 impl BrokerWatch {

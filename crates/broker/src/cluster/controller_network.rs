@@ -28,7 +28,7 @@ const RECONNECT: Backoff = Backoff { initial: Duration::from_millis(50), max: Du
 /// A controller with a new disk can be at a new address, while messages for its former disk still go to the old one.
 const ADDRESSES_PER_CONTROLLER: usize = 2;
 
-/// The connections of this controller to the others.
+/// The connections of this node to controllers.
 #[derive(Debug)]
 pub(crate) struct ControllerConnections {
     config: Config,
@@ -75,14 +75,20 @@ impl ControllerConnections {
         }
     }
 
-    /// Returns the connections to a controller that listens at these endpoints.
-    fn peers(&self, id: NodeId, endpoints: &[VoterEndpoint]) -> io::Result<Arc<Peers>> {
+    /// Returns the address at which this node reaches a controller that listens at these endpoints.
+    pub(crate) fn address(&self, endpoints: &[VoterEndpoint]) -> Option<Address> {
         // The credentials are for the first of this node's listeners.
         let named =
             |name: &String| endpoints.iter().find(|endpoint| name.eq_ignore_ascii_case(&endpoint.listener));
-        let endpoint = self.listeners.iter().find_map(named).or(endpoints.first());
-        let endpoint = endpoint.ok_or_else(|| io::Error::other(format!("controller {id} has no address")))?;
-        let address = Address { host: endpoint.host.to_string(), port: endpoint.port };
+        let endpoint = self.listeners.iter().find_map(named).or(endpoints.first())?;
+        Some(Address { host: endpoint.host.to_string(), port: endpoint.port })
+    }
+
+    /// Returns the connections to a controller that listens at these endpoints.
+    pub(crate) fn peers(&self, id: NodeId, endpoints: &[VoterEndpoint]) -> io::Result<Arc<Peers>> {
+        let address = self
+            .address(endpoints)
+            .ok_or_else(|| io::Error::other(format!("controller {id} has no address")))?;
         let mut routes = self.routes.lock();
         let routes = routes.entry(id).or_default();
         let known = routes.iter().position(|route| route.address == address).and_then(|at| routes.remove(at));

@@ -5,7 +5,7 @@
 use crate::context::{
     NodeContext,
     error::StartError,
-    feature_levels::{COORDINATORS_MARK, STORE_MARK},
+    feature_levels::{COORDINATORS_MARK, STORE_MARK, WITNESS_MARK},
 };
 use ::metadata::{Error, MetadataImage, Record, VersionRange, feature};
 use base::CollectOrdered;
@@ -66,6 +66,12 @@ pub(crate) fn registered() -> BTreeMap<Text, VersionRange> {
 /// What a registration says about the broker's remote store.
 pub(crate) fn store_mark(node: &NodeContext) -> Option<(Text, VersionRange)> {
     Some((format!("{STORE_MARK}{}", node.store_id.get()?).into(), VersionRange { min: 0, max: 1 }))
+}
+
+/// What a registration says about keepalives.
+pub(crate) fn witness_mark(node: &NodeContext) -> Option<(Text, VersionRange)> {
+    let is_witness = node.config.node.process_roles.controller && node.config.silence_timeout().is_some();
+    is_witness.then(|| (Text::from_static(WITNESS_MARK), VersionRange { min: 0, max: 1 }))
 }
 
 /// Waits until the first records of a new cluster are applied. A controller can lead before it has committed them, and a broker

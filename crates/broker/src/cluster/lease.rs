@@ -5,6 +5,7 @@
 //! requests another heartbeat.
 //!
 //! A broker that was fenced early and is unfenced again has missed nothing: the controller unfences it only when it has applied its fencing.
+//! One that was silent can lose partitions without being fenced. Its heartbeats renew the lease only when it has caught up with that.
 //!
 //! Writes need no lease. With `acks=all`, a former leader acknowledges nothing, because the new leader no longer fetches from it.
 //!

@@ -182,6 +182,7 @@ impl Lifecycle {
         features::registered()
             .into_iter()
             .chain(features::store_mark(&self.node))
+            .chain(features::witness_mark(&self.node))
             .map(|(name, range)| feature(name, range))
             .collect()
     }
@@ -293,6 +294,7 @@ impl Lifecycle {
     ) {
         let config = &self.node.config.node;
         let mut failures = 0_u32;
+        let sends_keepalives = self.node.config.silence_timeout().is_some();
         loop {
             let want_shut_down = *leaving.borrow_and_update();
             if want_shut_down {
@@ -307,13 +309,16 @@ impl Lifecycle {
                 ..Default::default()
             };
             let sent = Instant::now();
+            let mut is_behind = false;
             match self.controller.send(Purpose::Heartbeat, heartbeat).await {
                 Ok(CommittedDecision { offset, reply }) => {
                     if failures > 0 {
                         tracing::info!("the controller takes this broker's heartbeats again");
                     }
                     failures = 0;
-                    let BrokerHeartbeatResponse { is_fenced, should_shut_down, .. } = reply;
+                    let BrokerHeartbeatResponse { is_fenced, should_shut_down, is_caught_up, .. } = reply;
+                    // It may have lost partitions while it was silent, without being fenced.
+                    is_behind = sends_keepalives && !is_caught_up;
                     said.send_replace(HeartbeatStatus {
                         is_fenced,
                         may_stop: should_shut_down,
@@ -324,7 +329,9 @@ impl Lifecycle {
                         renewed.send_replace(sent);
                     } else if !is_fenced && (is_remote || self.leads_controllers().await) {
                         let answered = Instant::now().into_std();
-                        self.lease.renew(sent.into_std(), answered, config.broker_session_timeout_ms);
+                        if !is_behind {
+                            self.lease.renew(sent.into_std(), answered, config.broker_session_timeout_ms);
+                        }
                         renewed.send_replace(sent);
                     }
                 }
@@ -335,7 +342,7 @@ impl Lifecycle {
                     }
                 }
             }
-            let is_waiting = want_shut_down || said.borrow().is_fenced;
+            let is_waiting = want_shut_down || is_behind || said.borrow().is_fenced;
             let pause = if is_waiting {
                 SHORT_INTERVAL.min(config.broker_heartbeat_interval_ms)
             } else {

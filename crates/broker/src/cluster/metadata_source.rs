@@ -4,14 +4,14 @@ use crate::{
     context::error::StartError,
 };
 use ::metadata::controller::{ElectionDefaults, ElectionIntervals, bootstrap, cluster_min_in_sync_replicas};
-use base::CollectOrdered;
+use base::{CollectOrdered, NodeId};
 use config::{Layers, Properties, ServerConfig};
 use host::{Host, network::Network};
 use quorum::{
     ControllerAddresses, MetadataFeed, Observer, ObserverConfig, Quorum, QuorumConfig, QuorumTimeouts,
     VoterEndpoint, VoterKey, find_cluster_id_with,
 };
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, net::SocketAddr, sync::Arc, time::Duration};
 use storage::DirectoryId;
 use transport::{Address, Credentials};
 use uuid::Uuid;
@@ -75,6 +75,18 @@ impl MetadataSource {
         }
     }
 
+    /// Returns the voters, and where they listen.
+    pub(crate) fn voter_endpoints(&self, config: &ServerConfig) -> BTreeMap<NodeId, Vec<VoterEndpoint>> {
+        match self {
+            Self::Voter(quorum) => quorum.voter_endpoints(),
+            Self::Observer(observer) => {
+                let mut voters = observer.voter_endpoints();
+                voters.extend(static_voters(config).map(|(id, endpoint)| (id, vec![endpoint])));
+                voters
+            }
+        }
+    }
+
     /// Waits until no more metadata can come.
     pub(crate) async fn stopped(&self) -> quorum::Error {
         match self {
@@ -110,6 +122,16 @@ fn controllers(config: &ServerConfig, network: &Network) -> ControllerAddresses 
     }
 }
 
+/// Returns the voters in `controller.quorum.voters`.
+fn static_voters(config: &ServerConfig) -> impl Iterator<Item = (NodeId, VoterEndpoint)> {
+    let listener = config.network.controller_listener_names.first().cloned().unwrap_or_default();
+    let listener = Text::from(listener.to_ascii_uppercase());
+    config.quorum.controller_quorum_voters.0.iter().map(move |voter| {
+        let (listener, host) = (listener.clone(), Text::from(voter.host.clone()));
+        (voter.id, VoterEndpoint { listener, host, port: voter.port })
+    })
+}
+
 async fn open_quorum(
     host: &Host,
     config: &ServerConfig,
@@ -143,15 +165,8 @@ async fn open_quorum(
     if voters.len() > 1 {
         // As in Kafka, these voters have no directories: nobody knows those of the others.
         options.directory_id = Uuid::nil();
-        let listener = config.network.controller_listener_names.first().cloned().unwrap_or_default();
-        let listener = Text::from(listener.to_ascii_uppercase());
-        options.voters = voters
-            .iter()
-            .map(|voter| {
-                let key = VoterKey { id: voter.id, directory: Uuid::nil() };
-                let (listener, host) = (listener.clone(), Text::from(voter.host.clone()));
-                (key, VoterEndpoint { listener, host, port: voter.port })
-            })
+        options.voters = static_voters(config)
+            .map(|(id, endpoint)| (VoterKey { id, directory: Uuid::nil() }, endpoint))
             .collect_map();
         let own = VoterKey { id: config.node.node_id, directory: Uuid::nil() };
         options.endpoints = options.voters.get(&own).cloned().into_iter().collect();

@@ -10,6 +10,9 @@ use base::{BrokerEpoch, NodeId};
 /// A name among the features of a registration that says that this release has all coordinators. It never gets a level.
 pub(crate) const COORDINATORS_MARK: &str = "mainstem.coordinators";
 
+/// Such a name that says that a controller takes keepalives.
+pub(crate) const WITNESS_MARK: &str = "mainstem.witness";
+
 /// The beginning of such a name that ends with the id of the broker's remote store.
 pub(crate) const STORE_MARK: &str = "mainstem.remote.";
 

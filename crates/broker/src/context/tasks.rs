@@ -22,6 +22,15 @@ fn spawn_boxed(task: Pin<Box<dyn Future<Output = ()> + Send>>) -> JoinHandle<()>
     tokio::spawn(task)
 }
 
+/// A task that ends with its owner.
+pub(crate) struct AbortOnDrop(pub JoinHandle<()>);
+
+impl Drop for AbortOnDrop {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
 /// Like [`Threads::blocking`]: the work starts now, and is done even if nobody waits for it.
 pub(crate) fn blocking<T: Send + 'static>(
     threads: &Threads,

@@ -12,13 +12,14 @@ use crate::{
     cluster::{
         balancer, broker_watch,
         controller_client::ControllerClient,
-        controller_settings, features, identity,
+        controller_settings, features, identity, keepalives,
         lifecycle::{Heartbeats, Lifecycle},
         metadata_source::{MetadataSource, cluster_of_controllers},
         offsets_replicas,
         other_brokers::OtherBrokers,
         outdated_brokers,
         producer_ids::ProducerIds,
+        silence::SilenceWatch,
         token_expiry,
         topic_creation::TopicCreator,
     },
@@ -192,6 +193,7 @@ impl Broker {
         if let Some(voter) = broker.source.voter() {
             broker.tasks.push(tasks::spawn(broker_watch::watch_brokers(node.clone(), voter.clone())));
         }
+        broker.watch_silence();
         broker.admin.set_stage(Stage::RecoveringLogs);
         broker.publish_metadata(&proposals).await?;
         broker.admin.set_stage(Stage::Registering);
@@ -340,6 +342,17 @@ impl Broker {
         Ok(())
     }
 
+    /// Sends keepalives, and on a controller watches those of the other nodes.
+    fn watch_silence(&mut self) {
+        let Services { node, silence, .. } = &*self.services;
+        self.tasks.push(tasks::spawn(keepalives::run(node.clone(), self.source.clone(), silence.clone())));
+        if let Some(watch) = silence {
+            let shards = self.shards.clone();
+            self.tasks.push(tasks::spawn(watch.clone().run_witness(move || shards.lock().ping())));
+            self.tasks.push(tasks::spawn(watch.clone().run_failover()));
+        }
+    }
+
     fn lifecycle(&self) -> Lifecycle {
         let Services { node, controller, storage, lease, .. } = &*self.services;
         Lifecycle {
@@ -451,6 +464,7 @@ fn services(
     Services {
         node: node.clone(),
         lease: Arc::default(),
+        silence: source.voter().and_then(|voter| SilenceWatch::new(node, voter)),
         backups: std::sync::OnceLock::new(),
         other_brokers: OtherBrokers::new(node.clone()),
         producer_ids,

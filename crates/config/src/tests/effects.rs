@@ -27,6 +27,7 @@ fn typed_settings() -> impl Iterator<Item = &'static Setting> {
         DelegationTokenConfig::settings(),
         ClientQuotaConfig::settings(),
         crate::BackupConfig::settings(),
+        crate::SilenceConfig::settings(),
     ];
     structs.into_iter().flatten()
 }
@@ -107,6 +108,7 @@ fn marks_agree_with_the_code() {
             .split("known!")
             .next()
             .unwrap(),
+        include_str!("../broker/silence.rs").split("impl ServerConfig").nth(1).unwrap(),
         include_str!("../topic.rs").split("impl TopicConfig").nth(1).unwrap(),
     ]
     .concat();

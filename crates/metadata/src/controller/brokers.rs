@@ -153,7 +153,7 @@ pub struct Heartbeat {
 /// The response to a [`Heartbeat`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HeartbeatReply {
-    /// The broker knows its own registration and all before it.
+    /// The broker knows its own registration and all before it, and which partitions it lost while it was silent.
     pub is_caught_up: bool,
     /// Whether the broker is fenced now.
     pub is_fenced: bool,
@@ -200,6 +200,21 @@ pub fn fence_broker(image: &MetadataImage, id: NodeId, epoch: BrokerEpoch) -> Re
         _ => Vec::new(),
     };
     Ok(Decision { records, reply: () })
+}
+
+/// Takes a silent broker out of the partitions that have another in-sync replica that is not `overdue`. Fences it if that leaves it none.
+pub(super) fn demote(
+    image: &MetadataImage,
+    broker: &BrokerRegistration,
+    overdue: &BTreeSet<NodeId>,
+) -> Vec<Record> {
+    let can_lead = |id: &NodeId| *id != broker.id && image.is_active(*id) && !overdue.contains(id);
+    let can_spare =
+        |partition: &Partition| !partition.isr.contains(&broker.id) || partition.isr.iter().any(can_lead);
+    if image.topics.values().all(|topic| topic.partitions.values().all(|partition| can_spare(partition))) {
+        return fence(image, broker);
+    }
+    partitions_without_if(image, broker.id, false, can_spare)
 }
 
 /// Forgets a broker. If it comes back, nobody knows what its replicas have, so none of them is eligible to lead.

@@ -8,17 +8,24 @@
 //! [`Sessions::MINIMUM`] after its last heartbeat. A firewall can refuse for a broker that lives. So a fenced broker is unfenced only
 //! when it has applied its own fencing: a broker that is told that it is not fenced has missed no change of leaders that fencing made.
 //!
+//! A broker that several controllers find [silent](Sessions::replace_silent) can lose partitions without being fenced. It is told that it
+//! has not caught up until it has applied that.
+//!
 //! The broker in the controller's own process needs no sign of life: it lives as long as the controller does.
 //!
 //! A controlled shutdown ends when all other brokers know that the broker leads nothing any more. Until then their
 //! clients may be sent to it.
 //!
 //! Not here: clocks; what fencing means (`fence_broker`).
-use super::{Decision, Heartbeat, HeartbeatReply, brokers::check_epoch, fence_broker, heartbeat};
+use super::{
+    Decision, Heartbeat, HeartbeatReply, SilentNode,
+    brokers::{check_epoch, demote},
+    fence_broker, heartbeat,
+};
 use crate::{Error, MetadataImage};
 use base::{BrokerEpoch, LeaderEpoch, NodeId, Offset};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     time::{Duration, Instant},
 };
 
@@ -48,6 +55,8 @@ struct Session {
     closed_at: Option<Instant>,
     /// The record that the fenced broker must have applied to be unfenced.
     unfence_at: Option<Offset>,
+    /// The last record that may have taken a partition from the broker because it was silent.
+    demoted_at: Offset,
 }
 
 impl Session {
@@ -60,6 +69,7 @@ impl Session {
             has_heartbeat: false,
             closed_at: None,
             unfence_at: None,
+            demoted_at: Offset::NONE,
         }
     }
 
@@ -102,6 +112,8 @@ impl Sessions {
         self.sessions.clear();
         for broker in image.live_brokers() {
             self.renew(broker.id, broker.epoch, now);
+            // The former controller may have found it silent.
+            self.session(broker.id, broker.epoch, now).demoted_at = image.last_offset();
         }
     }
 
@@ -126,6 +138,7 @@ impl Sessions {
         session.has_heartbeat = true;
         session.metadata_offset = beat.metadata_offset;
         let reply = &mut decision.reply;
+        reply.is_caught_up &= beat.metadata_offset >= session.demoted_at.min(last);
         // A fenced broker leads nothing, and clients were sent elsewhere when it was fenced.
         if reply.should_shut_down && !reply.is_fenced {
             let last_record = image.last_offset().plus(decision.records.len() as i64);
@@ -163,6 +176,33 @@ impl Sessions {
         if let Some(session) = self.sessions.get_mut(&broker).filter(|session| session.epoch == epoch) {
             session.closed_at = Some(closed_at);
         }
+    }
+
+    /// Gives the partitions of a silent broker to other in-sync replicas, and fences it. Replies whether anything changes.
+    ///
+    /// A partition whose other in-sync replicas are all `overdue`, or that has none, would only go offline or lose records. The broker
+    /// keeps it, and stays unfenced until its session times out.
+    pub fn replace_silent(
+        &mut self,
+        image: &MetadataImage,
+        node: SilentNode,
+        overdue: &BTreeSet<NodeId>,
+        now: Instant,
+    ) -> Decision<bool> {
+        let broker = check_epoch(image, node.id, node.broker_epoch).ok().filter(|broker| !broker.fenced);
+        let Some((broker, session)) = broker.zip(self.sessions.get_mut(&node.id)) else {
+            return Decision::reply(false);
+        };
+        let is_alive = session.has_heartbeat && session.heard_at >= node.overdue_at;
+        if is_alive || now < session.heard_at + Self::MINIMUM {
+            return Decision::reply(false);
+        }
+        let records = demote(image, broker, overdue);
+        if !records.is_empty() {
+            session.demoted_at = image.last_offset().plus(records.len() as i64);
+            session.unfence_at = None;
+        }
+        Decision { reply: !records.is_empty(), records }
     }
 
     /// The session of this registration, which begins or goes on now.

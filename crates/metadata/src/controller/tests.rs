@@ -13,6 +13,7 @@ use uuid::Uuid;
 mod directories;
 mod elections;
 mod reassignment;
+mod silence;
 
 const DEFAULTS: TopicDefaults = TopicDefaults { partitions: 4, replication_factor: 1 };
 

@@ -3,7 +3,7 @@ use super::{Node, Quorum, epoch_of};
 use crate::{VoterEndpoint, VoterKey, log_store::now_ms, raft_types::Voter, readers::Reader};
 use base::{CollectOrdered, LeaderEpoch, NodeId, Offset};
 use openraft::{Instant as _, async_runtime::watch::WatchReceiver as _};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The state of the quorum, for DescribeQuorum.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,6 +36,14 @@ pub struct ReplicaState {
 }
 
 impl Quorum {
+    /// Returns the voters, and where they listen. Unlike [`Quorum::describe`], it does not look at the log.
+    pub fn voter_endpoints(&self) -> BTreeMap<NodeId, Vec<VoterEndpoint>> {
+        let stored = self.stored_membership();
+        let endpoints =
+            |key: VoterKey| Some((key.id, self.addresses().used(&key, stored.membership().get_node(&key)?)));
+        stored.membership().voter_ids().filter_map(endpoints).collect_map()
+    }
+
     /// For DescribeQuorum.
     pub fn describe(&self) -> QuorumDescription {
         let Node { key, raft, log, images, .. } = &*self.0;

@@ -8,7 +8,7 @@
 //! Sources: KIP-595 (Fetch and its epochs), KIP-630 (snapshots), KIP-853 (addresses of leaders).
 use super::transaction::Transaction;
 use crate::{
-    ControllerAt, Error, VoterSet,
+    ControllerAt, Error, VoterEndpoint, VoterSet,
     checkpoints::SnapshotId,
     disk::invalid,
     entry,
@@ -122,6 +122,20 @@ impl Position {
 
     pub(crate) fn voter_set(&self) -> VoterSet {
         VoterSet::of(&self.voters)
+    }
+
+    pub(crate) fn voter_endpoints(&self) -> BTreeMap<NodeId, Vec<VoterEndpoint>> {
+        self.voters.nodes().map(|(key, voter)| (key.id, voter.endpoints.clone())).collect_map()
+    }
+
+    /// Follows a controller that says that it leads, unless a leader of that epoch or a later epoch is known. Returns whether it does.
+    pub(crate) fn adopt_leader(&mut self, leader: ControllerAt) -> bool {
+        let is_new =
+            leader.epoch > self.leader_epoch || leader.epoch == self.leader_epoch && self.leader.is_none();
+        if is_new {
+            (self.leader_epoch, self.leader) = (leader.epoch, Some(leader));
+        }
+        is_new
     }
 
     /// The leading controller, as far as any controller has said.

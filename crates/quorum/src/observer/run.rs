@@ -16,7 +16,8 @@ use base::{CollectOrdered, NodeId, Offset};
 use bytes::BytesMut;
 use host::{Host, files::FileSystem};
 use metadata::MetadataImage;
-use std::{collections::BTreeSet, path::PathBuf, sync::Arc, time::Duration};
+use protocol::FetchResponse;
+use std::{collections::BTreeSet, path::PathBuf, pin::pin, sync::Arc, time::Duration};
 use tokio::{sync::watch, task::JoinHandle, time::Instant};
 use transport::{Address, Backoff, Chain, Peers, Purpose};
 
@@ -64,6 +65,7 @@ pub(super) struct Run {
     pub(super) voter_set: watch::Sender<VoterSet>,
     pub(super) progress: watch::Sender<Progress>,
     pub(super) stop: watch::Receiver<bool>,
+    pub(super) leader_hints: watch::Receiver<Option<ControllerAt>>,
     pub(super) checkpoints: Checkpoints,
     pub(super) search: Search,
 }
@@ -88,13 +90,9 @@ impl Run {
         loop {
             tried = self.position.leader().cloned().or(tried);
             let (id, address) = self.controllers.next(self.position.leader());
-            let next = match self.controllers.peers.connection(id, PURPOSE).await {
-                Ok(connection) => {
-                    let wait = MAX_WAIT.min(self.controllers.request_timeout / 2);
-                    let request = self.position.fetch(i32::try_from(wait.as_millis()).unwrap_or(i32::MAX));
-                    connection.request(&request).await
-                }
-                Err(error) => Err(error),
+            let Some(next) = self.fetch(id).await else {
+                self.controllers.peers.reconnect(id, PURPOSE);
+                continue;
             };
             let next = match next {
                 Ok(response) => self.position.fetched(&address, response),
@@ -136,6 +134,24 @@ impl Run {
             let is_redirected = self.position.leader().is_some_and(|leader| tried.as_ref() != Some(leader));
             if failures > 0 && !is_redirected {
                 tokio::time::sleep(BACKOFF.wait(failures, rand::random())).await;
+            }
+        }
+    }
+
+    /// Returns `None` if a new leader becomes known before the response comes.
+    async fn fetch(&mut self, from: NodeId) -> Option<Result<FetchResponse, transport::Error>> {
+        let wait = MAX_WAIT.min(self.controllers.request_timeout / 2);
+        let request = self.position.fetch(i32::try_from(wait.as_millis()).unwrap_or(i32::MAX));
+        let mut response = pin!(self.controllers.peers.request(from, PURPOSE, &request));
+        loop {
+            tokio::select! {
+                biased;
+                response = &mut response => return Some(response),
+                Ok(()) = self.leader_hints.changed() => {}
+            }
+            let hint = self.leader_hints.borrow_and_update().clone();
+            if hint.is_some_and(|leader| self.position.adopt_leader(leader)) {
+                return None;
             }
         }
     }
@@ -186,6 +202,7 @@ impl Run {
 
     fn publish(&mut self) {
         reading::publish(&self.voter_set, self.position.voter_set());
+        self.progress.send_modify(|progress| progress.voters = self.position.voter_endpoints());
         let image = self.position.image();
         if image.next_offset() != self.images.borrow().next_offset() {
             self.images.send_replace(Arc::new(image.clone()));

@@ -94,6 +94,22 @@ async fn a_silent_leader_is_replaced_after_the_fetch_timeout() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_suspected_leader_is_replaced_only_if_its_heartbeats_stop() {
+    let (cluster, all) = start_cluster(3, MILLISECOND).await;
+    let leader = cluster.leader(&all).await;
+    let left = without(&all, &[leader]);
+    let suspect = || left.iter().for_each(|id| cluster.member(*id).set_suspects([NodeId(leader)].into()));
+    suspect();
+    sleep(Duration::from_secs(5)).await;
+    assert_eq!(cluster.leader(&all).await, leader);
+
+    cluster.members.lock().frozen.insert(NodeId(leader));
+    sleep(1600 * MILLISECOND).await;
+    suspect();
+    timeout(400 * MILLISECOND, cluster.commit(&left, vec![topic(2)])).await.expect("no timeout is needed");
+}
+
+#[tokio::test(start_paused = true)]
 async fn without_a_majority_nobody_leads() {
     for (leader_stays, is_silent) in [(true, false), (true, true), (false, false), (false, true)] {
         let (cluster, all) = start_cluster(3, MILLISECOND).await;

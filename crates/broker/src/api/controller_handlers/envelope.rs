@@ -11,7 +11,10 @@ use crate::{
         request::RequestContext,
         rules::{self, Rule},
     },
-    cluster::controller_network::{self, SOFTWARE},
+    cluster::{
+        controller_network::{self, SOFTWARE},
+        keepalives,
+    },
     context::principal::Principal,
 };
 use bytes::Bytes;
@@ -27,9 +30,13 @@ const LENGTH: usize = 4;
 const FOR_QUORUM: [ApiKey; 3] = [ApiKey::DescribeQuorum, ApiKey::AddRaftVoter, ApiKey::RemoveRaftVoter];
 
 pub(super) async fn handle(context: &RequestContext, request: EnvelopeRequest) -> EnvelopeResponse {
-    let answered = match controller_network::unwrap(&request.request_data) {
-        Some(message) => from_controller(context, message).await,
-        None => forwarded(context, request).await,
+    let answered = if let Some(message) = controller_network::unwrap(&request.request_data) {
+        from_controller(context, message).await
+    } else if let Some(keepalive) = keepalives::message::decode(request.request_data.clone()) {
+        let watch = context.services().silence.as_ref();
+        Ok(keepalives::message::encode_response(watch.and_then(|watch| watch.receive(keepalive))))
+    } else {
+        forwarded(context, request).await
     };
     match answered {
         Ok(response) => EnvelopeResponse { response_data: Some(response), error_code: ErrorCode::NONE.0 },

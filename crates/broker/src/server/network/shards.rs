@@ -12,6 +12,7 @@ use std::{
         atomic::{AtomicUsize, Ordering},
     },
 };
+use tokio::sync::mpsc;
 
 /// Threads of a shard that may wait for a disk. They read what only the disk has. More would only queue there.
 const READ_THREADS: usize = 8;
@@ -54,6 +55,18 @@ impl Shards {
             connection(counters).await;
             load.fetch_sub(1, Ordering::Relaxed);
         });
+    }
+
+    /// Returns a future that is ready when each shard has run a task.
+    pub(crate) fn ping(&self) -> impl Future<Output = ()> + use<> {
+        let (sender, mut receiver) = mpsc::channel::<()>(1);
+        for shard in &self.0 {
+            let sender = sender.clone();
+            shard.thread.spawn(async move { drop(sender) });
+        }
+        async move {
+            receiver.recv().await;
+        }
     }
 
     /// Ends every connection and waits for the threads.
