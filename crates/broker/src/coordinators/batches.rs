@@ -12,6 +12,7 @@ use protocol::{ErrorCode, Request};
 use std::{
     collections::{BTreeMap, VecDeque, btree_map::Entry},
     fmt,
+    pin::pin,
     sync::Arc,
     time::Duration,
 };
@@ -24,6 +25,8 @@ const CONNECTIONS: usize = 4;
 const MAX_ITEMS: usize = 1000;
 /// Longer than a broker waits for its replicas.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// How often an item that waits checks whether its broker still leads.
+const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The error code of each partition of an item, by topic and index. It is empty if the broker has not responded.
 pub(super) type PartitionCodes = BTreeMap<(Text, i32), ErrorCode>;
@@ -37,6 +40,21 @@ pub(super) trait BatchRequest: Request<Response: Send> + Send + Sync + 'static {
     fn key(item: &Self::Item) -> Self::Key;
     fn of(items: Vec<Self::Item>) -> Self;
     fn results(response: Self::Response) -> BTreeMap<Self::Key, PartitionCodes>;
+}
+
+/// Waits for the results of an item only while its broker leads what the item is for. A silent broker would cost the request timeout.
+pub(super) async fn while_leading(
+    results: impl Future<Output = PartitionCodes>,
+    leads: impl Fn() -> bool,
+) -> PartitionCodes {
+    let mut results = pin!(results);
+    loop {
+        match tokio::time::timeout(LEADER_CHECK_INTERVAL, &mut results).await {
+            Ok(results) => return results,
+            Err(_) if leads() => {}
+            Err(_) => return PartitionCodes::new(),
+        }
+    }
 }
 
 type Receipt = oneshot::Sender<PartitionCodes>;

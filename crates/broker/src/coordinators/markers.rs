@@ -6,7 +6,7 @@
 //! A marker counts as written if its topic is deleted, or if the partition has a newer epoch of the producer: only the end of this
 //! transaction can have led to one. Sources: KIP-98, KIP-1228 (the version in WriteTxnMarkers).
 use super::{
-    batches::{BatchRequest, Batcher, PartitionCodes},
+    batches::{BatchRequest, Batcher, PartitionCodes, while_leading},
     groups::GroupCoordinator,
     runtime::CoordinatorShard,
 };
@@ -160,9 +160,9 @@ impl MarkerWriter {
             .collect_map();
         let mut sent = Vec::new();
         for (leader, partitions) in by_leader {
-            sent.extend(
-                leader.map(|leader| (self.other_leaders.send(leader, item(marker, &partitions)), partitions)),
-            );
+            sent.extend(leader.map(|leader| {
+                (leader, self.other_leaders.send(leader, item(marker, &partitions)), partitions)
+            }));
         }
         let appended: Vec<_> = storage::batch_flushes(|| {
             here.iter()
@@ -172,8 +172,9 @@ impl MarkerWriter {
         for (partition, pending) in appended {
             codes.insert(partition, pending.result().await);
         }
-        for (results, partitions) in sent {
-            let results = results.await;
+        for (leader, results, partitions) in sent {
+            let results =
+                while_leading(results, || self.by_leader(&partitions).contains_key(&Some(leader))).await;
             for (topic, index) in partitions.iter() {
                 let partition = (topic.clone(), index);
                 let code = results.get(&partition).copied().unwrap_or(ErrorCode::NETWORK_EXCEPTION);

@@ -6,7 +6,7 @@
 use super::TransactionCoordinator;
 use crate::{
     context::internal_topics::{TRANSACTIONS_TOPIC, coordinator_of},
-    coordinators::batches::{BatchRequest, PartitionCodes, REQUEST_TIMEOUT},
+    coordinators::batches::{BatchRequest, PartitionCodes, REQUEST_TIMEOUT, while_leading},
     partitions::partition::{Partition, storage_error_code},
 };
 use base::{CollectOrdered, NodeId};
@@ -93,9 +93,14 @@ impl TransactionCoordinator {
         if *version == Version::V1 && !self.verifies.load(Relaxed) {
             return codes_of(&partitions, &Ok(Reply::Done));
         }
-        match coordinator_of(&self.node, &self.node.image(), TRANSACTIONS_TOPIC, transactional_id) {
+        let coordinator =
+            || coordinator_of(&self.node, &self.node.image(), TRANSACTIONS_TOPIC, transactional_id);
+        match coordinator() {
             None => PartitionCodes::new(),
-            Some(broker) if broker != self.node.node_id => self.ask_other(broker, entrant, &partitions).await,
+            Some(broker) if broker != self.node.node_id => {
+                while_leading(self.ask_other(broker, entrant, &partitions), || coordinator() == Some(broker))
+                    .await
+            }
             Some(_) => {
                 let action = match version {
                     Version::V1 => Action::Verify(*producer, partitions.clone()),
