@@ -1,6 +1,7 @@
 //! Programs that use the cluster while it is harmed. Everything that they see goes into [`Observations`].
 mod committed;
 mod coordinators;
+mod failover;
 mod groups;
 mod leaders;
 mod metadata;
@@ -11,6 +12,7 @@ mod table;
 mod topics;
 mod transactions;
 
+pub(crate) use failover::write_without;
 pub(crate) use groups::QUIET_GROUP;
 pub(crate) use table::TABLE;
 
@@ -56,7 +58,7 @@ pub(crate) struct Observations {
     /// What must never happen.
     pub(crate) violations: Vec<String>,
     /// Who led a partition in an epoch.
-    leaders: BTreeMap<(Uuid, i32, i32), i32>,
+    pub(crate) leaders: BTreeMap<(Uuid, i32, i32), i32>,
     /// The topics that each node named last.
     pub(crate) views: BTreeMap<i32, Vec<MetadataResponseTopic>>,
     /// Whether the topic must exist. Topics of which nobody can tell are not here.
@@ -168,7 +170,7 @@ pub(crate) fn spawn(runtime: &Runtime, member: &Member, shared: &Shared, mut ran
     match scenario {
         Scenario::Machines | Scenario::Disks => work.push(Box::pin(topics::change(client()))),
         Scenario::Files => work.push(Box::pin(leaders::prefer_victim(client()))),
-        Scenario::Tail => {}
+        Scenario::Tail | Scenario::Silence => {}
     }
     shared.seen().working = work.len();
     let (mut first, shared) = (client(), shared.clone());
@@ -187,6 +189,8 @@ pub(crate) fn spawn(runtime: &Runtime, member: &Member, shared: &Shared, mut ran
 /// A client with a connection to each node.
 struct Client {
     dialer: Dialer,
+    /// The nodes that it asks when any will do.
+    brokers: Vec<i32>,
     connections: BTreeMap<i32, Connection>,
     /// The coordinators that it has found, by their keys.
     coordinators: BTreeMap<coordinators::Key, i32>,
@@ -204,7 +208,14 @@ impl Client {
             ..Config::default()
         };
         let dialer = Dialer::new(config).expect("there are no files to read");
-        Self { dialer, connections: BTreeMap::new(), coordinators: BTreeMap::new(), random, shared }
+        Self {
+            dialer,
+            brokers: BROKERS.into(),
+            connections: BTreeMap::new(),
+            coordinators: BTreeMap::new(),
+            random,
+            shared,
+        }
     }
 
     /// Sends a request to a node and waits for the answer.
@@ -235,7 +246,7 @@ impl Client {
     }
 
     async fn ask_any<R: Request>(&mut self, request: &R) -> Result<R::Response, Error> {
-        let node = self.random.pick(&BROKERS);
+        let node = self.random.pick(&self.brokers);
         self.ask(node, request).await
     }
 

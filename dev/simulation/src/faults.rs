@@ -8,6 +8,7 @@ mod commits;
 mod disks;
 mod files;
 mod losses;
+mod silence;
 
 use crate::{
     machine::{Machine, USUAL_SLOWNESS, name},

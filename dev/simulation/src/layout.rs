@@ -31,7 +31,9 @@ impl Layout {
                 distant: None,
             };
         }
-        let count = random.pick(&[1, 1, 2, 3, 3, 3, 3, 3, 4, 5]);
+        let is_timed = scenario == Scenario::Silence;
+        let count =
+            if is_timed { random.pick(&[3, 3, 3, 5]) } else { random.pick(&[1, 1, 2, 3, 3, 3, 3, 3, 4, 5]) };
         // More machines take longer to simulate, so most clusters combine the roles.
         let combined = if random.one_in(3) { 0 } else { BROKERS.len() };
         let controllers = BROKERS.into_iter().take(combined).chain(FIRST_SEPARATE..).take(count).collect();
@@ -39,7 +41,7 @@ impl Layout {
         if random.one_in(4) {
             layout.late = Some((random.pick(&BROKERS), Duration::from_millis(1000 + random.below(3000))));
         }
-        if random.one_in(5) {
+        if random.one_in(5) && !is_timed {
             let delay = Duration::from_millis(random.pick(&[30, 80, 150]));
             layout.distant = Some((random.pick(&layout.machines()), delay));
         }

@@ -2,6 +2,7 @@
 use crate::{
     bucket::{BUCKET_URL, Bucket, Mounts},
     layout::{BROKERS, Layout},
+    scenario::Scenario,
 };
 use backup::{Point, Repository, RestoreOptions};
 use broker::Broker;
@@ -283,13 +284,22 @@ fn describe(error: &dyn std::error::Error) -> String {
     text
 }
 
+const SHORT_TIMEOUTS: &[(&str, &str)] = &[
+    ("controller.quorum.election.timeout.ms", "1000"),
+    ("broker.heartbeat.interval.ms", "300"),
+    ("broker.session.timeout.ms", "2000"),
+    ("replica.lag.time.max.ms", "3000"),
+    ("replica.socket.timeout.ms", "2000"),
+    ("controller.quorum.request.timeout.ms", "1000"),
+    ("request.timeout.ms", "2000"),
+];
+
 /// Timers are shorter than usual, so that much happens in little time.
 fn settings(id: i32, layout: &Layout, syncs: bool) -> Vec<(String, String)> {
     let roles = layout.settings_of(id).map(|(key, value)| (key.to_owned(), value));
     [
         ("node.id", id.to_string().as_str()),
         ("controller.listener.names", "CONTROLLER"),
-        ("controller.quorum.election.timeout.ms", "1000"),
         ("log.dirs", DATA),
         ("mainstem.admin.listener", ""),
         ("mainstem.shards", "1"),
@@ -301,21 +311,22 @@ fn settings(id: i32, layout: &Layout, syncs: bool) -> Vec<(String, String)> {
         ("transaction.state.log.num.partitions", "2"),
         ("transaction.abort.timed.out.transaction.cleanup.interval.ms", "500"),
         ("group.initial.rebalance.delay.ms", "0"),
-        ("broker.heartbeat.interval.ms", "300"),
-        ("broker.session.timeout.ms", "2000"),
-        ("replica.lag.time.max.ms", "3000"),
         ("replica.fetch.wait.max.ms", "300"),
         ("replica.fetch.backoff.ms", "200"),
-        ("replica.socket.timeout.ms", "2000"),
         // For the topics that name throttled replicas.
         ("leader.replication.throttled.rate", "10000"),
         ("follower.replication.throttled.rate", "8000"),
         ("replica.high.watermark.checkpoint.interval.ms", "1000"),
         ("log.flush.offset.checkpoint.interval.ms", "2000"),
-        ("controller.quorum.request.timeout.ms", "1000"),
-        ("request.timeout.ms", "2000"),
     ]
     .iter()
+    .chain(SHORT_TIMEOUTS.iter().filter(|_| layout.scenario != Scenario::Silence))
+    // These clusters depend on their replicas alone. The others keep Kafka's timeouts tested.
+    .chain(
+        [("mainstem.silence.timeout.ms", "1000")]
+            .iter()
+            .filter(|_| layout.scenario == Scenario::Machines && !syncs),
+    )
     .chain(layout.scenario.settings())
     .chain(layout.scenario.bucket_settings())
     .chain(crate::tiers::BROKER_SETTINGS.iter().filter(|_| layout.is_tiered))

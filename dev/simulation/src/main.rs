@@ -30,7 +30,7 @@ const USAGE: &str = "\
 mainstem-simulation [--seeds FIRST..END] [--jobs N]   run many simulations (default: 0..200, on all cores)
 mainstem-simulation --seed N [--log LEVEL]            run one, and print what happened
 
-  --scenario NAME   what fails: machines (default), files, the tail of a log, or all disks
+  --scenario NAME   what fails: machines (default), files, the tail of a log, all disks, or nodes in silence
   --tiered          topics keep only their newest records on the disks, and the bucket fails too
   --no-power-cuts   no machine loses what was not synced
   --plant BUG       turn a fault on, such as AbortsNotListed; a simulation must find it

@@ -80,6 +80,7 @@ pub(crate) fn run(seed: u64, variant: Variant) -> Outcomes {
         }
         Scenario::Files => faults.lose_files(&mut world, &shared, seed.is_multiple_of(8)),
         Scenario::Disks => violations.extend(faults.lose_disks(&mut world, &shared).err()),
+        Scenario::Silence => violations.extend(faults.silence_each(&mut world, &shared).err()),
         Scenario::Tail => faults.lose_tail(&mut world, &shared),
     }
     faults.end(&mut world);

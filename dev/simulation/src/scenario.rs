@@ -12,13 +12,15 @@ pub(crate) enum Scenario {
     Tail,
     /// Machines and the bucket fail, then every disk is lost, and the cluster is restored. Only what followed the restore point may be lost.
     Disks,
+    /// With the default timeouts, each node stalls, which must move no leader. Then each falls silent, which may cost three seconds.
+    Silence,
 }
 
 /// The broker whose files or whose tail are lost.
 pub(crate) const VICTIM: i32 = 3;
 
 impl Scenario {
-    pub(crate) const ALL: [Self; 4] = [Self::Machines, Self::Files, Self::Tail, Self::Disks];
+    pub(crate) const ALL: [Self; 5] = [Self::Machines, Self::Files, Self::Tail, Self::Disks, Self::Silence];
 
     pub(crate) fn name(self) -> String {
         format!("{self:?}").to_lowercase()
@@ -26,7 +28,7 @@ impl Scenario {
 
     /// Whether logs are compacted, and a share group reads.
     pub(crate) fn runs_everything(self) -> bool {
-        self != Self::Machines
+        !matches!(self, Self::Machines | Self::Silence)
     }
 
     pub(crate) fn bucket_settings(self) -> &'static [(&'static str, &'static str)] {

@@ -15,6 +15,13 @@ fn clusters_lose_nothing_whatever_fails() {
     assert!(is_kept);
 }
 
+#[test]
+fn a_silent_node_is_replaced_within_three_seconds_and_one_that_stalls_is_not() {
+    // One cluster with combined roles, and one with separate controllers.
+    let (is_kept, output) = run(&["--scenario", "silence", "--seeds", "5..7"]);
+    assert!(is_kept, "{output}");
+}
+
 /// Each of these takes several seconds. After a change of storage or replication, run the program with more seeds.
 #[test]
 fn lost_files_and_tails_give_no_wrong_result() {
