@@ -32,10 +32,18 @@ export async function openBrowser(address, options = {}) {
     visit: (path) => page.goto(`${address}/${path}`),
     /** Waits for a text. @param {string | RegExp} text */
     seen: (text, within = page) => within.getByText(text).filter({ visible: true }).first().waitFor(),
+    /** Waits until no view is about to be replaced. */
+    settled: () => page.locator("main[aria-busy]").waitFor({ state: "detached" }),
+    /** Presses Enter on an element of the current view, and waits for the view that this leads to. */
+    async enter(element) {
+      await ui.settled();
+      await element.press("Enter");
+      await ui.settled();
+    },
     /** Presses a button with the keyboard, as soon as it is enabled. @param {string} name */
-    press: (name, within = page) => within.getByRole("button", { name, exact: true, disabled: false }).press("Enter"),
+    press: (name, within = page) => ui.enter(within.getByRole("button", { name, exact: true, disabled: false })),
     /** Follows a link with the keyboard. @param {string} name */
-    follow: (name, within = page) => within.getByRole("link", { name, exact: true }).first().press("Enter"),
+    follow: (name, within = page) => ui.enter(within.getByRole("link", { name, exact: true }).first()),
     /** Types into the open dialog, and presses Tab for each tab. @param {string} text */
     async type(text) {
       await dialog.waitFor();
@@ -45,7 +53,10 @@ export async function openBrowser(address, options = {}) {
     /** Confirms the open dialog, and waits until it has closed. @param {string} name */
     async confirm(name) {
       await dialog.getByRole("button", { name, exact: true, disabled: false }).press("Enter");
-      await dialog.waitFor({ state: "detached" }).catch(async () => assert.fail(await dialog.innerText()));
+      // A closed dialog has no role, but its fields are found by their labels until it is removed.
+      const element = page.locator("dialog");
+      await element.waitFor({ state: "detached" }).catch(async () => assert.fail(await element.innerText()));
+      await ui.settled();
     },
     /** Fails if the browser has complained since the last call. @param {...(RegExp | undefined)} expected */
     assertQuiet(...expected) {

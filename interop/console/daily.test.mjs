@@ -214,11 +214,12 @@ test("a slash in a subject survives a proxy that decodes it", async () => {
 scenario("the record format of a new connector is chosen in its form", async (width) => {
   const topic = `generated${width}`;
   await visit("connectors/default");
-  await page.locator('a.plugin[href*="Datagen"]').press("Enter");
+  await ui.enter(page.locator('a.plugin[href*="Datagen"]'));
   await page.getByLabel(/^name \(/).fill(topic);
   await page.getByLabel("Other settings").fill(`kafka.topic=${topic}\nquickstart=users\niterations=1`);
   await page.getByLabel("Record format").selectOption("Avro, with a schema registry");
   await press("Create connector");
+  await seen("was created");
   assert.equal(await eventually("a record arrives", async () => (await api.records(topic))[0]?.value.format), "avro");
 });
 
@@ -288,11 +289,12 @@ scenario("a table of a database becomes a running total, with defaults", async (
   assert.equal(await page.locator("a.plugin > span:empty").count(), 0, "each plugin has a description");
   await page.getByLabel("Find a plugin").fill("sqlite");
   await look("plugins");
-  await page.locator('a.plugin[href*="confluent.connect.jdbc.JdbcSource"]').press("Enter");
+  await ui.enter(page.locator('a.plugin[href*="confluent.connect.jdbc.JdbcSource"]'));
   await page.getByLabel("Record format").waitFor();
   await page.getByLabel(/^name \(/).fill(topic);
   await page.getByLabel(/^connection\.url/).fill(`jdbc:sqlite:${database}`);
   await press("Create connector");
+  await seen("was created");
   await eventually("the rows arrive", async () => (await api.records(topic)).length === 3);
   await visit(`topics/${topic}?where=name='Ada'`);
   await seen("2 records · 3 searched");

@@ -52,7 +52,7 @@ test("one click starts the demo, and the flow shows it", async () => {
   }
   await page.getByRole("searchbox").fill("demo_customers");
   await page.getByRole("link", { name: /^Source demo_orders/ }).waitFor({ state: "detached" });
-  await page.getByRole("link", { name: /^Topic demo_customers/ }).press("Enter");
+  await ui.enter(page.getByRole("link", { name: /^Topic demo_customers/ }));
   await rows().first().getByRole("button").press("Enter");
   await seen("Avro");
   await seen('"city"', page.locator(".tree"));
@@ -61,7 +61,9 @@ test("one click starts the demo, and the flow shows it", async () => {
 test("the catalogue queries a topic, and is never above the editor", async () => {
   await section("SQL");
   const catalogue = page.locator("#catalogue");
-  await catalogue.getByText("demo_orders", { exact: true }).first().click();
+  // A connector has the same name, and can appear first.
+  const topics = catalogue.locator("section", { has: page.getByRole("heading", { name: /^Topics/ }) });
+  await topics.locator("summary", { has: page.getByText("demo_orders", { exact: true }) }).press("Enter");
   await press("Query this topic");
   await seen(/^[1-9]\d* rows?/);
   const usual = page.viewportSize();
@@ -249,7 +251,7 @@ test("offsets are reset after a preview", async () => {
 test("a connector is validated, previewed and created, and its dead letters are replayed", async () => {
   await section("Connectors");
   await press("Create connector");
-  await page.getByRole("link", { name: /^FileStreamSink/ }).press("Enter");
+  await ui.enter(page.getByRole("link", { name: /^FileStreamSink/ }));
   await page.getByLabel("name (required)").fill(SCRIPT.slice(0, 8));
   await page.getByLabel("tasks.max", { exact: true }).fill("many");
   await press("Validate");
@@ -359,6 +361,8 @@ test("schemas are registered, checked, compared and used", async () => {
   assert.deepEqual([value.format, value.text], ["avro", `{"id":${BIG},"size":3}`]);
   await page.goBack();
   await seen("2 of 2");
+  // The view may refresh while its subject is deleted.
+  refusals = /status of 404/;
   await press("Delete");
   await confirm("Delete subject");
   assert.ok(!(await api.get("registry/subjects")).includes("notes-value"));
@@ -388,6 +392,59 @@ test("a topic is changed, emptied and deleted", async () => {
   assert.doesNotMatch(await run(["topic", "list", "-o", "name"]), /notes/);
   await visit("topics/notes");
   await seen("Not found");
+});
+
+/** Holds requests back until the returned function is called, or the test ends. */
+async function hold(context, pattern) {
+  let release;
+  const released = new Promise((resolve) => (release = resolve));
+  await page.route(pattern, (route) => released.then(() => route.fallback()));
+  context.after(() => (release(), page.unrouteAll({ behavior: "wait" })));
+  return release;
+}
+
+test("a section that loads late takes the focus only if nobody has moved it", async (context) => {
+  await visit("topics");
+  await seen("demo_sales");
+  await section("Brokers");
+  assert.equal(await page.locator("h1:focus").textContent(), "Brokers");
+  const release = await hold(context, "**/groups/view.js");
+  const sections = page.getByRole("navigation", { name: "Sections" });
+  await sections.getByRole("link", { name: "Groups" }).press("Enter");
+  await sections.getByRole("link", { name: "Schemas" }).focus();
+  release();
+  await page.getByRole("heading", { name: "Groups", exact: true }).waitFor();
+  assert.equal(await page.locator(":focus").textContent(), "Schemas");
+});
+
+test("an action is disabled until its view has the data for it", async (context) => {
+  for (const [path, pattern] of [
+    ["topics/copies", "**/api/topics/copies"],
+    ["groups/late", /api\/group\?/],
+    ["schemas/demo_orders-value", "**/versions/latest"],
+  ]) {
+    const release = await hold(context, pattern);
+    await visit(path);
+    assert.ok(await page.getByRole("button", { name: "Delete", exact: true }).isDisabled(), path);
+    release();
+    await press("Delete");
+    await press("Cancel", dialog);
+  }
+});
+
+test("a link keeps the focus when a refresh changes its text or its place", async () => {
+  const focused = await page.evaluate(async () => {
+    const { arrange, fill, h } = await import(new URL("files/console/page/ui/dom.js", document.baseURI));
+    const links = (lag) => ["a", "b"].map((name) => h("a", { href: name }, name, lag));
+    const list = document.body.appendChild(h("div", {}, links(1)));
+    list.lastChild.focus();
+    fill(list, links(2));
+    arrange(list, [...list.children].reverse());
+    const { textContent } = document.activeElement;
+    list.remove();
+    return textContent;
+  });
+  assert.equal(focused, "b2");
 });
 
 const VIEWS = [
@@ -422,6 +479,7 @@ for (const [width, colorScheme] of SCREENS) {
         (path) => (history.pushState(null, "", path), dispatchEvent(new PopStateEvent("popstate"))),
         `/${path}`,
       );
+      await ui.settled();
       await seen(text);
       await ui.assertUsable();
     }

@@ -91,8 +91,11 @@ async function show(path, visit) {
   fill(nav, SECTIONS.map(link));
   openMenu(false);
   document.querySelectorAll("dialog").forEach((dialog) => dialog.close());
+  const focused = document.activeElement;
+  main.ariaBusy = "true";
   const loaded = await section.load().catch(() => null);
   if (visit.signal.aborted) return;
+  main.ariaBusy = null;
   const reload = h("button", { type: "button", onclick: () => location.reload() }, "Reload");
   const next = loaded
     ? loaded.view(visit)
@@ -105,6 +108,8 @@ async function show(path, visit) {
   main = next;
   const site = setup.clusters.length > 1 ? setup.cluster : "Mainstem";
   document.title = [...visit.names.slice(-1), section.name, site].join(" · ");
+  // Somebody who has moved on while the section was loading keeps the focus.
+  if (document.activeElement !== focused && document.activeElement?.closest(".side")) return;
   const tab = main.querySelector(".tabs [aria-current]");
   if (wasOnTab && tab instanceof HTMLElement) tab.focus({ preventScroll: true });
   else if (!isFirst) focusTitle();

@@ -19,3 +19,15 @@ export function element(name, attributes = {}, ...children) {
   made.append(...children);
   return made;
 }
+
+/** Puts the children in this order. It moves as few as it can, and keeps the focus. @param {Element} parent @param {Element[]} children */
+export function arrange(parent, children) {
+  const [wanted, focused] = [new Set(children), document.activeElement];
+  for (const child of [...parent.children]) if (!wanted.has(child)) child.remove();
+  let next = parent.firstElementChild;
+  for (const child of children) {
+    if (child === next) next = child.nextElementSibling;
+    else parent.insertBefore(child, next);
+  }
+  if (focused instanceof HTMLElement && focused !== document.activeElement) focused.focus({ preventScroll: true });
+}

@@ -1,6 +1,8 @@
 /** Makes elements. A string is always text: nothing in the console is read as HTML. */
 import { element } from "../../../sql/page/elements.js";
 
+export { arrange } from "../../../sql/page/elements.js";
+
 /** @typedef {Node | string | number | false | null | undefined} Piece */
 /** @typedef {Piece | Piece[] | (Piece | Piece[])[]} Content What is `false`, `null` or `undefined` is left out. */
 /** @typedef {Record<string, string | number | boolean | null | undefined | ((event: any) => unknown)>} Attributes */
@@ -30,6 +32,7 @@ export function svg(name, attributes, ...content) {
 
 /**
  * Replaces the content of an element, unless it looks the same. So a refresh keeps the focus and a selection of text.
+ * A link also keeps the focus when the text around it changes.
  * @template {Element} Parent
  * @param {Parent} parent @param {...Content} content
  */
@@ -37,20 +40,13 @@ export function fill(parent, ...content) {
   const next = nodes(content).map((node) => (typeof node === "string" ? new Text(node) : node));
   const old = parent.childNodes;
   if (next.length !== old.length || next.some((node, index) => !node.isEqualNode(old[index]))) {
+    const links = () => [...parent.querySelectorAll("a")];
+    const focused = links().find((link) => link === document.activeElement);
     parent.replaceChildren(...next);
+    const successor = focused && links().find((link) => link.href === focused.href);
+    successor?.focus({ preventScroll: true });
   }
   return parent;
-}
-
-/** Puts the children in this order, and moves as few as it can: a move takes the focus away. @param {Element} parent @param {Element[]} children */
-export function arrange(parent, children) {
-  const wanted = new Set(children);
-  for (const child of [...parent.children]) if (!wanted.has(child)) child.remove();
-  let next = parent.firstElementChild;
-  for (const child of children) {
-    if (child === next) next = child.nextElementSibling;
-    else parent.insertBefore(child, next);
-  }
 }
 
 /** Lets the browser save a text as a file. @param {string} name @param {string[]} parts */

@@ -1,5 +1,5 @@
 /** Draws the catalogue: a list of each kind, whose entries open and offer statements. */
-import { element } from "../elements.js";
+import { arrange, element } from "../elements.js";
 import { role, typeText } from "./entities.js";
 import { literal, quoted } from "./tokens.js";
 
@@ -92,7 +92,7 @@ function section({ title, part, about, describe }, filter, offer) {
     const old = entries;
     entries = new Map(shown.map((item) => [item.name, renewed(old.get(item.name), item)]));
     const nodes = Array.from(entries.values(), ({ node }) => node);
-    if (!sameNodes(list, nodes)) list.replaceChildren(...nodes);
+    arrange(list, nodes);
     count.textContent = items.length;
     const more = found.length - shown.length;
     note.textContent = problem || (more > 0 ? `${more} more. Filter to find them.` : "");
@@ -100,11 +100,6 @@ function section({ title, part, about, describe }, filter, offer) {
   part.watch(draw);
   filter.addEventListener("input", draw);
   return element("section", {}, element("h2", {}, title, " ", count), list, note);
-}
-
-/** Moving an element would take the focus from it. */
-function sameNodes(list, nodes) {
-  return list.children.length === nodes.length && nodes.every((node, place) => node === list.children[place]);
 }
 
 function entry(item, about, describe, offer, isOpen) {
