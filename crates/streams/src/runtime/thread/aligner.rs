@@ -31,13 +31,18 @@ pub(super) struct StepBound {
 
 pub(super) struct Aligner {
     shared: Arc<Shared>,
-    /// Since when the tasks of a component wait for one of them.
-    waiting_since: HashMap<i32, Instant>,
+    /// The components whose tasks wait for one of them.
+    waits: HashMap<i32, Wait>,
+}
+
+struct Wait {
+    since: Instant,
+    has_warned: bool,
 }
 
 impl Aligner {
     pub(super) fn new(shared: &Arc<Shared>) -> Self {
-        Self { shared: Arc::clone(shared), waiting_since: HashMap::new() }
+        Self { shared: Arc::clone(shared), waits: HashMap::new() }
     }
 
     pub(super) fn bound(
@@ -54,7 +59,7 @@ impl Aligner {
             return CLOSED;
         }
         if group.iter().all(|id| tasks.active[id].task.waiting() == 0) {
-            self.waiting_since.remove(&component);
+            self.waits.remove(&component);
             return CLOSED;
         }
         let records = self.covered(tasks, consumer, group);
@@ -77,14 +82,23 @@ impl Aligner {
             });
         }
         if let Some(up_to) = alignment::up_to(inputs.iter().copied()) {
-            self.waiting_since.remove(&component);
+            self.waits.remove(&component);
             return Ok(StepBound { records, up_to: Some(up_to) });
         }
         // A partition without a leader must not stop the others for ever.
-        if now.saturating_duration_since(*self.waiting_since.entry(component).or_insert(now))
-            < MAX_ALIGNMENT_WAIT
-        {
+        let wait = self.waits.entry(component).or_insert(Wait { since: now, has_warned: false });
+        if now.saturating_duration_since(wait.since) < MAX_ALIGNMENT_WAIT {
             return CLOSED;
+        }
+        let goes_ahead = inputs.iter().any(|input| matches!(input, Input::Buffered { .. }));
+        if goes_ahead && !std::mem::replace(&mut wait.has_warned, true) {
+            let lagging = group.iter().zip(&inputs).filter(|(_, input)| **input == Input::Lagging);
+            tracing::warn!(
+                "{}: tasks [{}] have waited {MAX_ALIGNMENT_WAIT:?} for an input partition, so the other tasks continue \
+                 without them; their records may be late for joins and windows",
+                self.shared.config.application_id,
+                lagging.map(|(id, _)| id.to_string()).collect::<Vec<_>>().join(", ")
+            );
         }
         Ok(StepBound {
             records,
