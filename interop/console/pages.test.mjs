@@ -417,21 +417,6 @@ test("a section that loads late takes the focus only if nobody has moved it", as
   assert.equal(await page.locator(":focus").textContent(), "Schemas");
 });
 
-test("an action is disabled until its view has the data for it", async (context) => {
-  for (const [path, pattern] of [
-    ["topics/copies", "**/api/topics/copies"],
-    ["groups/late", /api\/group\?/],
-    ["schemas/demo_orders-value", "**/versions/latest"],
-  ]) {
-    const release = await hold(context, pattern);
-    await visit(path);
-    assert.ok(await page.getByRole("button", { name: "Delete", exact: true }).isDisabled(), path);
-    release();
-    await press("Delete");
-    await press("Cancel", dialog);
-  }
-});
-
 test("a link keeps the focus when a refresh changes its text or its place", async () => {
   const focused = await page.evaluate(async () => {
     const { arrange, fill, h } = await import(new URL("files/console/page/ui/dom.js", document.baseURI));

@@ -7,7 +7,7 @@ import { activityCharts } from "../ui/chart.js";
 import { ask } from "../ui/dialog.js";
 import { fill, h } from "../ui/dom.js";
 import { UNKNOWN, count, counted, duration, rate, words } from "../ui/format.js";
-import { action, callout, emptyState, enable, figures, link, page, stateTone, tabs } from "../ui/layout.js";
+import { action, callout, emptyState, figures, link, page, stateTone, tabs } from "../ui/layout.js";
 import { live } from "../ui/live.js";
 import { Table, numberColumn } from "../ui/table.js";
 import { outlook } from "./columns.js";
@@ -68,7 +68,6 @@ export function groupView({ names: [id], query, signal }) {
   let latest;
   const draw = (/** @type {Group} */ group) => {
     latest = group;
-    enable(actions);
     const committed = group.partitions.filter(({ offset }) => offset !== null);
     const total = (/** @type {"lag" | "lagMs"} */ key, /** @type {(a: number, b: number) => number} */ combine) =>
       committed.length > 0 && committed.every((it) => it[key] !== null)
@@ -98,8 +97,8 @@ export function groupView({ names: [id], query, signal }) {
   );
   const tab = h("div", { class: "card" }, current === "Members" ? members.element : [bar, positions.element]);
   const actions = [
-    action("Delete", () => latest && deleteGroup(latest), { class: "danger", disabled: true }),
-    action("Reset offsets", () => latest && resetOffsets(latest), { class: "main", disabled: true }),
+    action("Delete", () => latest && deleteGroup(latest), { class: "danger" }),
+    action("Reset offsets", () => latest && resetOffsets(latest), { class: "main" }),
   ];
   return page(
     [id, ["Groups", "groups"]],

@@ -7,7 +7,7 @@ import { fill, h } from "../ui/dom.js";
 import { field, select } from "../ui/form.js";
 import { counted, words } from "../ui/format.js";
 import { pretty } from "../ui/json.js";
-import { action, button, codeBlock, enable, figures, link, page } from "../ui/layout.js";
+import { action, button, codeBlock, figures, link, page } from "../ui/layout.js";
 import { live } from "../ui/live.js";
 import { colouredLine } from "../ui/tree.js";
 import { diff } from "./diff.js";
@@ -56,7 +56,6 @@ export function subjectView({ names: [subject], query, signal }) {
   };
   const draw = (/** @type {Subject} */ loaded) => {
     const { versions, shown, base, level } = (current = loaded);
-    enable(actions);
     numbers.update([
       ["Format", formatName(shown)],
       ["Version", `${shown.version} of ${loaded.latest.version}`],
@@ -83,13 +82,9 @@ export function subjectView({ names: [subject], query, signal }) {
   const topic = /^(.+)-(key|value)$/.exec(subject)?.[1];
   const actions = [
     topic && h("a", { class: "button", href: address(["topics", topic]) }, "Show topic"),
-    action("Compatibility", () => current && changeLevel(subject, current.level), { disabled: true }),
-    action("Delete", () => current && deleteSubject(subject, current.versions), { class: "danger", disabled: true }),
-    action("New version", () => current && registerSchema(current.latest), {
-      class: "main",
-      icon: "plus",
-      disabled: true,
-    }),
+    action("Compatibility", () => current && changeLevel(subject, current.level)),
+    action("Delete", () => current && deleteSubject(subject, current.versions), { class: "danger" }),
+    action("New version", () => current && registerSchema(current.latest), { class: "main", icon: "plus" }),
   ];
   const controls = h(
     "div",

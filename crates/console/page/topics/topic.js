@@ -10,7 +10,7 @@ import { address } from "../router.js";
 import { activityCharts } from "../ui/chart.js";
 import { h } from "../ui/dom.js";
 import { bytes, count, rate, recordCount } from "../ui/format.js";
-import { action, badge, card, emptyState, enable, figures, link, page, tabs } from "../ui/layout.js";
+import { action, badge, card, emptyState, figures, link, page, tabs } from "../ui/layout.js";
 import { live } from "../ui/live.js";
 import { Table } from "../ui/table.js";
 import { addPartitions, deleteTopic, emptyTopic } from "./actions.js";
@@ -57,7 +57,6 @@ export function topicView(visit) {
   const tab = tabView(current, name, visit, () => latest && addPartitions(latest));
   const draw = (/** @type {Topic} */ topic) => {
     latest = topic;
-    enable(actions);
     const { partitions, groups } = topic;
     const total = partitions.reduce((sum, { records }) => sum + (records ?? 0), 0);
     const isKnown = partitions.every(({ records }) => records !== null);
@@ -77,9 +76,9 @@ export function topicView(visit) {
       !setup.refusesUnmasked &&
       h("a", { class: "button", href: address(["sql"], { topic: name }) }, "Query"),
     setup.connect.length > 0 && action("Iceberg table", () => createIcebergTable(name)),
-    action("Import", () => latest && importRecords(latest), { disabled: true }),
+    action("Import", () => latest && importRecords(latest)),
     action("Empty", () => emptyTopic(name), { class: "danger" }),
-    action("Delete", () => latest && deleteTopic(latest), { class: "danger", disabled: true }),
+    action("Delete", () => latest && deleteTopic(latest), { class: "danger" }),
     action("Produce record", () => produceRecord(name, undefined, tab.firstRecord?.()), {
       class: "main",
       icon: "plus",

@@ -33,11 +33,6 @@ export function action(...parts) {
   return setup.isReadOnly ? null : button(...parts);
 }
 
-/** Enables the actions that have waited for the data of their view. @param {Content[]} actions */
-export function enable(actions) {
-  for (const element of actions) if (element instanceof HTMLButtonElement) element.disabled = false;
-}
-
 /** @param {string[]} parts @param {Record<string, string | number>} [parameters] */
 export function link(parts, parameters, text = parts.at(-1)) {
   return h("a", { class: "name", href: address(parts, parameters) }, text || "(empty)");
