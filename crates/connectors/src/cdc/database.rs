@@ -138,6 +138,11 @@ pub(super) trait Database: Send + Sync {
     /// Whether the log has unread changes that the snapshot sees. [`Database::next`] goes no further until the snapshot has ended.
     fn is_before_snapshot(&self) -> bool;
 
+    /// Whether the log may lack changes of a table between the last entry and the snapshot.
+    fn is_before_gap(&self, _table: &TableId) -> bool {
+        false
+    }
+
     fn end_snapshot(&mut self) -> Step<'_, Result<()>>;
 
     /// Begins to read the log, unless that has happened.

@@ -316,9 +316,15 @@ impl Reader {
         // Without a key, nobody could tell that the snapshot's row is the same one.
         let is_in_snapshot =
             !table.has_key() && self.snapshot.as_ref().is_some_and(|it| it.will_read(table.id()));
+        // The row may have been deleted in the gap, and would then stay in the copy for good.
+        let is_stale = after.is_some()
+            && self
+                .snapshot
+                .as_ref()
+                .is_some_and(|it| self.database.is_before_gap(table.id()) && it.will_read_whole(table.id()));
         let is_hidden =
             is_signal && (!self.settings.captures(table.id()) || after.or(before).is_some_and(is_watermark));
-        if !is_hidden && !is_in_snapshot {
+        if !is_hidden && !is_in_snapshot && !is_stale {
             self.events.change(&mut *self.database, table, before, after, operation)?;
             self.incremental.replace(&table.description, before, after, self.events.ready.len() > count);
             self.cover_before_failure(count);

@@ -104,6 +104,11 @@ impl Snapshot {
         self.tables.contains(table)
     }
 
+    pub(super) fn will_read_whole(&self, table: &TableId) -> bool {
+        self.will_read(table)
+            && self.progress.as_ref().is_some_and(|it| it.table != *table || it.after.is_none())
+    }
+
     pub(super) fn remaining_tables(&self) -> usize {
         self.tables.len() + usize::from(self.open.is_some())
     }

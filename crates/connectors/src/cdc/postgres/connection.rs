@@ -15,7 +15,7 @@ use super::{
     history::{History, LastCommit, Replay, Verdict},
     inventory::Inventory,
     pgoutput::{self, Message},
-    position::{ChangeId, Position, is_visible, parse_lsn, show_lsn},
+    position::{ChangeId, Position, is_visible, parse_lsn, precedes, show_lsn},
 };
 use crate::database::driver::{
     ErrorClass,
@@ -29,7 +29,7 @@ use connect_api::{
 use crc_fast::{CrcAlgorithm::Crc32IsoHdlc, checksum};
 use schema::data::{Text, Value};
 use std::{
-    collections::{HashSet, VecDeque},
+    collections::{HashMap, HashSet, VecDeque},
     sync::Arc,
 };
 
@@ -77,6 +77,8 @@ pub(crate) struct Postgres {
     replay: Option<Replay>,
     pub(super) coverage: Coverage,
     pub(super) inventory: Inventory,
+    /// The transaction that added each table to the publication, if there is log before the snapshot.
+    published_by: HashMap<TableId, u32>,
 }
 
 async fn open(settings: &Settings, is_replication: bool) -> Result<TextSession> {
@@ -116,6 +118,7 @@ impl Postgres {
             replay: None,
             coverage: Coverage::default(),
             inventory: Inventory::default(),
+            published_by: HashMap::new(),
         };
         let version = scalar(&mut postgres, "SHOW server_version_num").await?;
         postgres.version = version.parse::<u32>().unwrap_or_default() / 10_000;
@@ -203,6 +206,7 @@ impl Postgres {
             Some(slot) if !slot.is_lost => {
                 if snapshot {
                     self.create_slot(true, true).await?;
+                    self.published_by = self.publishing_transactions().await?;
                 }
                 slot.confirmed
             }
@@ -534,6 +538,11 @@ impl Database for Postgres {
 
     fn is_before_snapshot(&self) -> bool {
         self.snapshot_at.is_some_and(|lsn| self.read.commit < lsn)
+    }
+
+    /// A change that is older than its table's entry in the publication is from before the table dropped out.
+    fn is_before_gap(&self, table: &TableId) -> bool {
+        self.published_by.get(table).is_some_and(|xid| precedes(self.change.xid, *xid))
     }
 
     fn end_snapshot(&mut self) -> Step<'_, Result<()>> {

@@ -13,6 +13,7 @@ use super::{
     connection::Postgres,
 };
 use connect_api::{Error, Result, connector::Finding, record::Document};
+use std::collections::HashMap;
 
 const SQL: Flavor = Flavor::Postgres;
 const KEY: &str = "mainstem_published";
@@ -73,6 +74,24 @@ impl Postgres {
             }
         }
         Ok(missing)
+    }
+
+    /// Returns for each table the transaction since which the publication lists it, or a table above it.
+    pub(super) async fn publishing_transactions(&mut self) -> Result<HashMap<TableId, u32>> {
+        // An entry that is older than the slot's log is left out, because its transaction id may have wrapped around.
+        let sql = format!(
+            "SELECT nspname, relname, (pg_catalog.array_agg(r.xmin::text ORDER BY pg_catalog.age(r.xmin) DESC))[1] \
+             FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace \
+             CROSS JOIN LATERAL (SELECT c.oid UNION SELECT pg_catalog.pg_partition_ancestors(c.oid)::oid) AS listed(oid) \
+             JOIN pg_catalog.pg_publication_rel r ON prrelid = listed.oid JOIN pg_catalog.pg_publication p ON p.oid = prpubid \
+             WHERE relkind IN ('r', 'p') AND pubname = {} GROUP BY 1, 2 HAVING pg_catalog.bool_and(pg_catalog.age(r.xmin) BETWEEN 0 AND \
+             (SELECT pg_catalog.age(catalog_xmin) FROM pg_catalog.pg_replication_slots WHERE slot_name = '{}'))",
+            SQL.text(self.publication()),
+            self.slot_name()
+        );
+        let entry =
+            |[schema, name, xid]: [String; 3]| Some((TableId::new(&schema, &name), xid.parse::<u32>().ok()?));
+        Ok(records(self, &sql).await?.into_iter().filter_map(entry).collect())
     }
 
     async fn warn_of_unlogged(&mut self) -> Result<()> {

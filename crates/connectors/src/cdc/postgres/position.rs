@@ -81,11 +81,16 @@ pub(super) fn show_lsn(lsn: u64) -> String {
     format!("{:X}/{:X}", lsn >> 32, lsn & u64::from(u32::MAX))
 }
 
+/// Compares transaction ids, which wrap around.
+pub(super) fn precedes(xid: u32, other: u32) -> bool {
+    xid.wrapping_sub(other).cast_signed() < 0
+}
+
 /// Whether a snapshot, as `XMIN:XMAX:RUNNING,RUNNING`, sees a transaction that has committed.
 pub(super) fn is_visible(xid: u32, snapshot: &str) -> bool {
     let short = |text: &str| u32::try_from(text.parse::<u64>().ok()? & u64::from(u32::MAX)).ok();
     let mut numbers = snapshot.split([':', ',']).skip(1).filter_map(short);
-    numbers.next().is_some_and(|end| xid.wrapping_sub(end).cast_signed() < 0) && numbers.all(|it| it != xid)
+    numbers.next().is_some_and(|end| precedes(xid, end)) && numbers.all(|it| it != xid)
 }
 
 #[cfg(test)]

@@ -77,6 +77,33 @@ async fn a_table_that_drops_out_of_the_publication_is_a_loss() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
+async fn an_accepted_loss_brings_back_no_row_that_was_deleted_in_the_gap() {
+    let swap = "CREATE TABLE new (id int PRIMARY KEY); INSERT INTO new TABLE t; DROP TABLE t; ALTER TABLE new RENAME TO t";
+    for gap in [swap, "ALTER PUBLICATION dbz_publication DROP TABLE t"] {
+        for restarts in [false, true] {
+            let database = database(Which::Postgres).await;
+            database.run("CREATE TABLE other (id int PRIMARY KEY)").await;
+            let (Capture { offsets, task, .. }, settings) = started(&database, &[FILTERED]).await;
+            drop(task);
+            let before =
+                "INSERT INTO t VALUES (2), (3); DELETE FROM t WHERE id = 1; INSERT INTO other VALUES (1)";
+            for sql in [before, gap, "DELETE FROM t WHERE id = 2; DELETE FROM other"] {
+                database.run(sql).await;
+            }
+            let mut capture =
+                Capture::start(&settings, &offsets).await.accept_loss(&settings, "no longer has").await;
+            if restarts {
+                capture.poll().await.unwrap();
+                capture = Capture::start(&settings, &capture.offsets).await;
+            }
+            let expected = ["t d 1", "t -", "other c 1", "other d 1", "other -", "t r 3"];
+            assert_eq!(capture.until_line("t r 3").await, expected, "{gap}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
 async fn a_promoted_standby_that_lagged_is_a_loss() {
     let primary = own_database(Which::Postgres, &[]).await;
     let (mut capture, _) = started(&primary, &[]).await;
