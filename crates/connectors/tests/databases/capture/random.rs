@@ -9,7 +9,10 @@ use crate::database::Database;
 use connect::{config_def::Settings, record::SourceRecord};
 use connect_api::loss::AcceptedLosses;
 use rand::{prelude::*, rngs::StdRng};
-use std::{collections::BTreeMap, time::Instant};
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
 
 const TABLES: [&str; 2] = ["items", "parts"];
 const PARTITION_IDS: u32 = 20;
@@ -67,11 +70,12 @@ impl Run {
                 server.kill();
                 return server.begin();
             }
-            64..68 => return self.back_up_or_restore(),
+            64..68 => return self.back_up_or_restore().await,
             68..71 => return self.compare().await,
             _ => {
                 self.database.run(&format!("UPDATE marks SET version = {version}")).await;
                 for _ in 0..2 {
+                    self.capture.commits = self.random.random_bool(0.5);
                     self.poll(Instant::now() + TIMEOUT).await;
                 }
                 return;
@@ -109,10 +113,14 @@ impl Run {
         self.define("INSERT INTO ghost SELECT * FROM items; DROP TABLE items; ALTER TABLE ghost RENAME TO items; CREATE TABLE ghost (id int PRIMARY KEY, version int)").await;
     }
 
-    fn back_up_or_restore(&mut self) {
+    async fn back_up_or_restore(&mut self) {
         let server = parts(&self.database).0;
         if let Some(partitions) = self.partitions_in_backup.take() {
             (self.partitions, self.may_lose) = (partitions, true);
+            // MySQL tells the age of its files in seconds.
+            if self.which == Which::Mariadb {
+                tokio::time::sleep(Duration::from_secs(1)).await;
+            }
             server.restore();
         } else {
             self.partitions_in_backup = Some(self.partitions);
@@ -126,7 +134,6 @@ impl Run {
 
     /// After a loss, the copy begins anew.
     async fn poll(&mut self, deadline: Instant) {
-        self.capture.commits = self.random.random_bool(0.5);
         if let Err(error) = self.capture.go_on(deadline).await {
             println!("{error}");
             let id = error.loss_id().filter(|id| self.may_lose && !self.accepted.contains(id));
@@ -154,9 +161,12 @@ impl Run {
             self.restart().await;
         }
         let deadline = Instant::now() + TIMEOUT;
+        // The number of polls depends on timing, and must not change the later steps of a seed.
+        let mut commits = StdRng::seed_from_u64(self.random.random());
         while self.copy.get(&("marks".to_owned(), 0)) != Some(&self.version)
             || format!("{:?}", self.capture.offsets).contains("snapshot")
         {
+            self.capture.commits = commits.random_bool(0.5);
             self.poll(deadline).await;
         }
         for table in TABLES {
