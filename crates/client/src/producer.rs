@@ -158,6 +158,13 @@ impl Producer {
         self.shared.lock().use_topic_codecs(codecs);
     }
 
+    /// Lets batches grow beyond [`Config::batch_size`], until a broker refuses one as too large. That one is split and
+    /// sent again. Records without a key still change their partition after [`Config::batch_size`] bytes.
+    /// It has no effect with [`Acks::None`].
+    pub fn allow_batches_up_to(&self, bytes: usize) {
+        self.shared.lock().allow_batches_up_to(bytes);
+    }
+
     /// Queues a record for sending.
     ///
     /// It returns before the record is delivered. Call [`Delivery::wait`] to learn the result, or [`Producer::flush`]

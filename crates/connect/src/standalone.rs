@@ -131,7 +131,7 @@ impl SourceRunner for LocalSources {
         config: &'a Config,
     ) -> Step<'a, Result<()>> {
         Box::pin(async move {
-            let producer = shared.clients.producer(config.settings()).await?;
+            let producer = shared.clients.source_producer(config.settings(), &source.context.policy).await?;
             source.run(producer, shared.offsets.clone()).await
         })
     }

@@ -29,7 +29,7 @@ mod outcomes;
 use super::{
     batch::{Batch, Identity},
     codecs::TopicCodecs,
-    config::Config,
+    config::{Acks, Config},
     delivery::{BatchDelivery, Delivery, Promise},
     memory::{MemoryPool, Ticket},
     queue::PartitionQueue,
@@ -57,6 +57,8 @@ const MAX_IDLE: Duration = Duration::from_secs(300);
 pub(super) struct Accumulator {
     config: Config,
     codecs: Option<TopicCodecs>,
+    /// The size at which a batch is full: `batch.size`, unless larger batches are allowed.
+    max_batch_size: usize,
     backoff: Backoff,
     seed: u64,
     topics: Vec<TopicQueues>,
@@ -122,6 +124,7 @@ impl Accumulator {
         let config = config.resolved();
         Self {
             memory: MemoryPool::new(config.buffer_memory),
+            max_batch_size: config.batch_size,
             config,
             codecs: None,
             backoff,
@@ -145,6 +148,13 @@ impl Accumulator {
 
     pub(super) fn use_topic_codecs(&mut self, codecs: TopicCodecs) {
         self.codecs = Some(codecs).filter(|_| self.config.compression == Codec::new(Compression::None));
+    }
+
+    pub(super) fn allow_batches_up_to(&mut self, bytes: usize) {
+        // Without a response, nobody would learn that a batch was too large.
+        if self.config.acks != Acks::None {
+            self.max_batch_size = bytes.clamp(self.config.batch_size, self.config.max_request_size);
+        }
     }
 
     pub(super) fn stats_mut(&mut self) -> &mut Stats {
@@ -271,14 +281,14 @@ impl Accumulator {
             transactions.add_partition(TopicPartition::new(queues.topic.name.clone(), partition as i32));
             wake = true;
         }
-        if queue.open.as_ref().is_some_and(|open| open.size() + size > self.config.batch_size) {
+        if queue.open.as_ref().is_some_and(|open| open.size() + size > self.max_batch_size) {
             queue.close_open();
             wake = true;
         }
         if queue.open.is_none() {
             let delivery = BatchDelivery::new(queues.topic.name.clone(), partition as i32);
             let order = queue.take_order();
-            let memory = queue.next_capacity(self.config.batch_size);
+            let memory = queue.next_capacity(self.max_batch_size);
             let codec = self.codecs.as_ref().and_then(|codecs| codecs.get(addressed.topic));
             let mut empty = BatchBuilder::new(codec.unwrap_or(self.config.compression)).with_room_for(memory);
             if self.transactions.is_some() {
@@ -298,7 +308,7 @@ impl Accumulator {
             .append(&addressed.record)
             .map_err(|_| AppendError::Failed(Error::RecordTooLarge { size, limit }))?;
         self.memory.take(if open.record_count() == 1 { open.size() } else { open.size() - before });
-        if open.size() >= self.config.batch_size {
+        if open.size() >= self.max_batch_size {
             queue.close_open();
             wake = true;
         }

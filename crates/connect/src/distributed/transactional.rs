@@ -60,7 +60,7 @@ impl SourceRunner for GroupLink {
             return Box::pin(run(shared, self, source, config));
         }
         Box::pin(async move {
-            let producer = shared.clients.producer(config.settings()).await?;
+            let producer = shared.clients.source_producer(config.settings(), &source.context.policy).await?;
             let offsets = connector_offsets::store(shared, self, config.settings()).await?;
             source.run(producer, offsets).await
         })

@@ -4,6 +4,7 @@
 //! `admin.` come on top, and then the connector's own, with `producer.override.` and so on. The worker connects when the first
 //! connector needs it, so it can start before its cluster.
 
+use super::failures::Policy;
 use crate::{
     Error, Result,
     config_def::{Config, Settings, with_prefix},
@@ -19,6 +20,9 @@ use client::{
 use connect_api::clients::ClientSettings;
 use std::{sync::Arc, time::Duration};
 use tokio::sync::OnceCell;
+
+/// The size of a source's batches if it fills them within `linger.ms`, as it does while it is behind.
+const SOURCE_BATCH_BYTES: usize = 256 << 10;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Clients {
@@ -125,6 +129,16 @@ impl Clients {
         Ok(Producer::new(&cluster, producer::Config { transactional_id: None, ..config }))
     }
 
+    /// Creates the producer of a source task without transactions.
+    pub(crate) async fn source_producer(&self, connector: &Settings, errors: &Policy) -> Result<Producer> {
+        let producer = self.producer(connector).await?;
+        // A broker refuses a whole batch for one invalid record, so a larger batch would have more records skipped.
+        if !errors.skips && has_default_batching(&self.properties(ClientType::Producer, connector).0) {
+            producer.allow_batches_up_to(SOURCE_BATCH_BYTES);
+        }
+        Ok(producer)
+    }
+
     /// Creates a producer for transactions, which fences all earlier ones with this id. The settings can override the timeout.
     pub(crate) async fn transactional_producer(
         &self,
@@ -169,6 +183,12 @@ impl Clients {
 pub(crate) fn group(name: &str, connector: &Settings) -> String {
     let own = connector.get("consumer.override.group.id").cloned();
     own.unwrap_or_else(|| format!("connect-{name}"))
+}
+
+/// Whether the user has left the size and the delay of batches open, and the retries that splitting one takes.
+fn has_default_batching(producer: &Properties) -> bool {
+    let keys = ["batch.size", "linger.ms", "queue.buffering.max.ms", "retries", "message.send.max.retries"];
+    keys.iter().all(|key| producer.get(key).is_none())
 }
 
 fn away(error: client::Error) -> Error {

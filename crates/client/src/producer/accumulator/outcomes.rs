@@ -106,6 +106,7 @@ impl Accumulator {
                 queue.again(batch, None);
             }
             Verdict::Split => {
+                self.max_batch_size = self.config.batch_size;
                 let size = batch.size();
                 let codec = self.codecs.as_ref().and_then(|codecs| codecs.get(batch.topic()));
                 let parts = batch.split(codec.unwrap_or(self.config.compression));
@@ -228,7 +229,7 @@ pub(super) fn judge(error: &Error, numbered: bool, oldest: bool) -> Verdict {
             | ErrorCode::UNKNOWN_PRODUCER_ID
             | ErrorCode::INVALID_PRODUCER_EPOCH,
         ) if numbered => Verdict::NewEpoch,
-        Some(ErrorCode::MESSAGE_TOO_LARGE) => Verdict::Split,
+        Some(ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE) => Verdict::Split,
         _ if error.is_retriable() => Verdict::Again { pause: true },
         _ => Verdict::Failed,
     }

@@ -1,5 +1,5 @@
 use super::{
-    super::{config::Acks, delivery::Ack},
+    super::delivery::Ack,
     outcomes::{Verdict, judge},
     *,
 };
@@ -388,6 +388,28 @@ fn a_batch_too_large_for_the_broker_goes_in_halves() {
     play.responds(3, "0/3+1", ErrorCode::MESSAGE_TOO_LARGE);
     assert_eq!(play.outcomes(), "100 101 100 MESSAGE_TOO_LARGE 100 101 102 103");
     assert_eq!(play.accumulator.memory.used(), 0);
+}
+
+#[test]
+fn larger_batches_are_made_until_a_broker_refuses_one() {
+    for code in [ErrorCode::MESSAGE_TOO_LARGE, ErrorCode::RECORD_LIST_TOO_LARGE] {
+        let mut play = Play::new(|config| config.max_request_size = 850);
+        play.accumulator.allow_batches_up_to(usize::MAX);
+        play.append(0, 0, 12);
+        play.sends(0, &["1: 0/0+8", "1: 0/8+4"]);
+        play.responds(1, "0/0+8", code);
+        play.responds(1, "0/8+4", ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
+        play.append(1, 0, 8);
+        play.sends(1, &["1: 0/0+4", "1: 0/4+4", "1: 0/8+4", "1: 0/12+4", "1: 0/16+4"]);
+    }
+}
+
+#[test]
+fn batches_do_not_grow_if_a_refusal_would_go_unnoticed() {
+    let mut play = Play::new(|config| config.acks = Acks::None);
+    play.accumulator.allow_batches_up_to(usize::MAX);
+    play.append(0, 0, 8);
+    play.sends(0, &["1: 0/-+4"]);
 }
 
 #[test]
