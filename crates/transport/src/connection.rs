@@ -10,6 +10,7 @@
 //!
 //! One task reads, writes and watches for late responses. It ends with the last handle, or when the connection was
 //! unused for long.
+mod socket;
 mod task;
 
 use crate::{
@@ -19,6 +20,7 @@ use crate::{
 };
 use bytes::Bytes;
 use protocol::{ApiKey, ApiVersionsResponse, ErrorCode, Message, Request};
+use socket::{Socket, SplitStream};
 use std::{
     collections::VecDeque,
     fmt,
@@ -26,12 +28,13 @@ use std::{
     ops::RangeInclusive,
     sync::{
         Arc, Mutex, MutexGuard, OnceLock, Weak,
-        atomic::{AtomicUsize, Ordering},
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     time::Duration,
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite},
+    net::TcpStream,
     sync::{Notify, mpsc, oneshot},
     task::AbortHandle,
     time::Instant,
@@ -80,6 +83,8 @@ struct Shared {
     request_timeout: Duration,
     waiting: Mutex<RequestQueue>,
     closing: Notify,
+    /// Whether the socket is reset when it is closed.
+    is_aborted: AtomicBool,
     /// Signals that the connection has failed.
     closed: Notify,
     /// Signals that the deadline of a request has changed.
@@ -154,15 +159,21 @@ const FIRST_RESPONSE_LIMIT: usize = 1 << 20;
 
 impl Connection {
     /// Sends and receives through the two halves of a stream. `address` and `host` are those of the broker.
-    pub(crate) fn over<R, W>(halves: (R, W), address: Arc<str>, host: &str, config: &Config) -> Self
+    pub(crate) fn over<R, W>(
+        halves: (R, W),
+        into_tcp: fn(R, W) -> Option<TcpStream>,
+        address: Arc<str>,
+        host: &str,
+        config: &Config,
+    ) -> Self
     where
         R: AsyncRead + Unpin + Send + 'static,
         W: AsyncWrite + Unpin + Send + 'static,
     {
-        Self::start((Box::new(halves.0), Box::new(halves.1)), address, host, config)
+        Self::start(Box::new(SplitStream { halves, into_tcp }), address, host, config)
     }
 
-    fn start(halves: task::Halves, address: Arc<str>, host: &str, config: &Config) -> Self {
+    fn start(socket: Box<dyn Socket>, address: Arc<str>, host: &str, config: &Config) -> Self {
         let shared = Arc::new(Shared {
             address,
             host: host.to_owned(),
@@ -178,12 +189,13 @@ impl Connection {
                 last_used: Instant::now(),
             }),
             closing: Notify::new(),
+            is_aborted: AtomicBool::new(false),
             closed: Notify::new(),
             deadline_changed: Notify::new(),
             all_responded: Notify::new(),
         });
         let (outgoing, incoming) = mpsc::unbounded_channel();
-        tokio::spawn(task::run(shared.clone(), incoming, halves));
+        tokio::spawn(task::run(shared.clone(), incoming, socket));
         Self(Arc::new(Handle {
             shared,
             outgoing,
@@ -441,6 +453,13 @@ impl Connection {
     /// Closes the connection for all its users. Requests without a response fail as if it had been lost.
     pub fn hang_up(&self) {
         self.close(&Error::Disconnected { address: self.address().clone() });
+    }
+
+    /// As [`Connection::hang_up`], and discards what the kernel has not delivered yet. Otherwise a request could arrive when the
+    /// network works again, after the one that was sent in its place.
+    pub fn abort(&self) {
+        self.0.shared.is_aborted.store(true, Ordering::Release);
+        self.hang_up();
     }
 
     pub(crate) fn close(&self, error: &Error) {

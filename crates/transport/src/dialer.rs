@@ -9,7 +9,7 @@ use host::network::Stream;
 use protocol::ErrorCode;
 use std::{net::SocketAddr, pin::Pin, sync::Arc, time::Duration};
 use tokio::{
-    io::{AsyncRead, AsyncWrite},
+    io::{AsyncRead, AsyncWrite, ReadHalf, WriteHalf},
     net::TcpStream,
     time::{Instant, timeout, timeout_at},
 };
@@ -89,13 +89,19 @@ impl Dialer {
         let (connector, sasl) = self.credentials.current();
         let connection = match (&connector, stream) {
             // Its halves need no lock.
-            (None, Stream::Tcp(stream)) => {
-                Connection::over(stream.into_split(), name.clone(), host, &self.config)
+            (None, Stream::Tcp(stream)) => Connection::over(
+                stream.into_split(),
+                |read, write| read.reunite(write).ok(),
+                name.clone(),
+                host,
+                &self.config,
+            ),
+            (None, stream) => {
+                Connection::over(tokio::io::split(stream), |_, _| None, name.clone(), host, &self.config)
             }
-            (None, stream) => Connection::over(tokio::io::split(stream), name.clone(), host, &self.config),
             (Some(connector), stream) => {
                 let stream = encrypt(connector, stream, host, name).await?;
-                Connection::over(tokio::io::split(stream), name.clone(), host, &self.config)
+                Connection::over(tokio::io::split(stream), socket_below_tls, name.clone(), host, &self.config)
             }
         };
         match (connection.negotiate_versions(recipient).await, recipient) {
@@ -111,6 +117,16 @@ impl Dialer {
         }
         connection.trust(self.config.max_response_size);
         Ok(connection)
+    }
+}
+
+fn socket_below_tls(
+    read: ReadHalf<TlsStream<Stream>>,
+    write: WriteHalf<TlsStream<Stream>>,
+) -> Option<TcpStream> {
+    match read.unsplit(write).into_inner().0 {
+        Stream::Tcp(socket) => Some(socket),
+        Stream::Simulated(_) => None,
     }
 }
 

@@ -1,5 +1,5 @@
 //! The task of a connection: it reads, writes, and watches for late responses and for idleness.
-use super::{Outgoing, RequestTiming, Shared, Writer};
+use super::{Outgoing, RequestTiming, Shared, Socket, Writer};
 use crate::{
     Chain, Error, FOREVER,
     frames::{self, BadLength, Segments},
@@ -17,15 +17,13 @@ use tokio::{
     time::{Instant, timeout, timeout_at},
 };
 
-/// The halves of a stream. They are boxed, so that the loops are compiled once for all types of streams.
-pub(super) type Halves = (Box<dyn AsyncRead + Unpin + Send>, Box<dyn AsyncWrite + Unpin + Send>);
-
 pub(super) async fn run(
     shared: Arc<Shared>,
     outgoing: mpsc::UnboundedReceiver<Outgoing>,
-    (read_half, write_half): Halves,
+    mut socket: Box<dyn Socket>,
 ) {
     let _ended = ReportClosed(shared.clone());
+    let (read_half, write_half) = socket.halves();
     let ended = tokio::select! {
         biased;
         result = read_responses(read_half, &shared) => result,
@@ -37,6 +35,9 @@ pub(super) async fn run(
     if let Err(error) = ended {
         tracing::debug!(address = %shared.address, error = %Chain(&error), "connection ended");
         shared.fail(&error);
+    }
+    if shared.is_aborted.load(Ordering::Acquire) {
+        socket.reset();
     }
 }
 
