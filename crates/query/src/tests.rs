@@ -339,6 +339,27 @@ fn regular_expressions_see_lines_and_padding() {
 }
 
 #[test]
+fn padding_makes_no_other_key() {
+    let rows = "with v(c, n) as (values ('a'::char(3), 1), ('a'::char(1), 2), ('a'::char(2), 3))";
+    for (query, expected) in [
+        ("select count(distinct c) from v", "1"),
+        ("select count(distinct c) from (select c from v union all values (null::char), (' a')) s", "2"),
+        ("select c from v group by c having count(*) = 3", "a  "),
+        ("select count(*) from (select grouping(c) from v group by rollup(c)) s", "2"),
+        ("select distinct c from v", "a  "),
+        ("select c from v union select c from v", "a  "),
+        ("select count(*) from (select c from v except select 'a'::char(9)) s", "0"),
+        ("select n from v order by c, n limit 1", "1"),
+        ("select array_agg(n order by c, n) from v", "{1,2,3}"),
+        ("select distinct count(*) over (partition by c) from v", "3"),
+        ("select distinct rank() over (order by c) from v", "1"),
+    ] {
+        check(&format!("{rows} {query}"), expected);
+    }
+    check("select count(distinct c) from (values ('a'), ('a ')) v(c)", "2");
+}
+
+#[test]
 fn literals_arguments_and_series_lose_nothing() {
     check("select e'a'\n'\\t\\''", "a\t'");
     check("select 'a'\n'\\t'", "a\\t");

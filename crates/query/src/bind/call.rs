@@ -1,7 +1,7 @@
 //! Binds calls of functions and aggregates.
 use super::{
     Binder,
-    coercion::require_comparable,
+    coercion::{require_comparable, without_padding},
     expression::{forbid_aggregates, forbid_rows},
 };
 use crate::{
@@ -147,7 +147,7 @@ impl<'a> Binder<'a> {
             }
         }
         let aggregate = call.stand_in(Op::Aggregate { is_distinct, order });
-        operands.append(&mut keys);
+        operands.extend(keys.into_iter().map(without_padding));
         for operand in &operands {
             forbid_aggregates(operand, "the arguments of an aggregate")?;
             forbid_rows(operand, "the arguments of an aggregate")?;

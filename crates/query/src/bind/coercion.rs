@@ -48,6 +48,11 @@ pub(super) fn require_comparable(exprs: &[Expr]) -> Result<()> {
     }
 }
 
+/// Returns a sort key in which the padding of `char(n)` does not count.
+pub(super) fn without_padding(key: Expr) -> Expr {
+    if key.kind == Type::Bpchar { Expr::new(Op::Cast, vec![key], Type::Text) } else { key }
+}
+
 impl Binder<'_> {
     /// Converts an expression with any cast that exists. The caller has decided that it may.
     pub(super) fn coerce(&mut self, expr: &mut Expr, to: Type) -> Result<()> {

@@ -1,7 +1,7 @@
 //! Binds `SELECT`, and stacks the steps of its clauses.
 use super::{
     Binder, Relation,
-    coercion::require_comparable,
+    coercion::{require_comparable, without_padding},
     column_of,
     expression::{forbid_rows, forbid_windows},
     intern,
@@ -27,7 +27,7 @@ type SortTarget = (usize, Direction);
 
 impl Targets {
     pub(super) fn pick(&self, keys: &[SortTarget]) -> Vec<Expr> {
-        keys.iter().map(|(index, _)| self.exprs[*index].clone()).collect()
+        keys.iter().map(|(index, _)| without_padding(self.exprs[*index].clone())).collect()
     }
 
     pub(super) fn sort(&self, plan: Plan, keys: &[SortTarget]) -> Plan {

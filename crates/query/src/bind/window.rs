@@ -1,7 +1,7 @@
 //! Binds the window of a window function.
 use super::{
     Binder,
-    coercion::require_comparable,
+    coercion::{require_comparable, without_padding},
     expression::{forbid_rows, forbid_windows},
 };
 use crate::{
@@ -47,7 +47,7 @@ impl<'a> Binder<'a> {
         // Without the names, a window cannot refer to itself.
         let named = std::mem::take(&mut self.windows);
         let (partition, order, window) = inherit(window, named)?;
-        let ((mut keys, order), mut partition) = (self.sort_keys(order)?, self.expressions(partition)?);
+        let ((mut keys, order), partition) = (self.sort_keys(order)?, self.expressions(partition)?);
         require_comparable(&partition)?;
         let frame = window.frame.unwrap_or(DEFAULT_FRAME);
         if frame.unit == FrameUnit::Groups && keys.is_empty() {
@@ -66,8 +66,7 @@ impl<'a> Binder<'a> {
             });
         }
         self.windows = named;
-        operands.append(&mut partition);
-        operands.append(&mut keys);
+        operands.extend(partition.into_iter().chain(keys).map(without_padding));
         for operand in &operands {
             forbid_windows(operand, "window functions")?;
             forbid_rows(operand, "window functions")?;

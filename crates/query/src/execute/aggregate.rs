@@ -55,7 +55,7 @@ impl Execution {
         let (keys, aggregates) = plan.exprs.split_at(key_count);
         let mut all = Vec::new();
         for set in sets {
-            all.push(self.groups(set, key_count, aggregates.len())?);
+            all.push(self.groups(set, keys, aggregates)?);
         }
         let (mut input, mut key, mut arguments) = (self.open(&plan.inputs[0], None)?, Vec::new(), Vec::new());
         while input(self)? {
@@ -86,23 +86,26 @@ impl Execution {
         }))
     }
 
-    fn groups(&self, set: &[usize], key_count: usize, aggregate_count: usize) -> Result<Groups> {
-        let (mut memory, mut has_key) = (self.reservation(), vec![false; key_count]);
-        memory.grow(aggregate_count * size_of::<Accumulator>())?;
+    fn groups(&self, set: &[usize], keys: &[Expr], aggregates: &[Expr]) -> Result<Groups> {
+        let (mut memory, mut has_key) = (self.reservation(), vec![false; keys.len()]);
+        memory.grow(aggregates.len() * size_of::<Accumulator>())?;
         set.iter().for_each(|key| has_key[*key] = true);
-        let accumulator = |_| Accumulator {
+        let accumulator = |aggregate: &Expr| Accumulator {
             states: Vec::new(),
-            seen: KeyTable::new(self.reservation()),
+            seen: KeyTable::new(
+                aggregate.operands.first().map_or(&[], |call| &call.operands),
+                self.reservation(),
+            ),
             deferred: RowBuffer::new(self.reservation()),
         };
         let mut groups = Groups {
             has_key,
-            keys: KeyTable::new(self.reservation()),
-            accumulators: (0..aggregate_count).map(accumulator).collect(),
+            keys: KeyTable::new(keys, self.reservation()),
+            accumulators: aggregates.iter().map(accumulator).collect(),
             memory,
         };
         if set.is_empty() {
-            groups.number(&vec![Value::Null; key_count])?;
+            groups.number(&vec![Value::Null; keys.len()])?;
         }
         Ok(groups)
     }

@@ -112,11 +112,12 @@ impl Execution {
     }
 
     fn build_index(&mut self, plan: &Plan, outer: Vec<Value>) -> Result<Index> {
-        let (rows, keys) = (RowBuffer::new(self.reservation()), KeyTable::new(self.reservation()));
+        let exprs = &plan.exprs[..plan.exprs.len() / 2];
+        let (rows, keys) = (RowBuffer::new(self.reservation()), KeyTable::new(exprs, self.reservation()));
         let mut index = Index { outer, rows, keys, ends: Vec::new(), next: Vec::new() };
         let (mut input, mut key) = (self.open(&plan.inputs[0], None)?, Vec::new());
         while input(self)? {
-            self.evaluate_into(&plan.exprs[..plan.exprs.len() / 2], &mut key)?;
+            self.evaluate_into(exprs, &mut key)?;
             let row = index.rows.count();
             index.rows.push(&self.read(&plan.live))?;
             index.next.push(None);

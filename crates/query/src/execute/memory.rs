@@ -1,5 +1,5 @@
 //! The memory limit of a query, and the containers that count against it.
-use crate::{Environment, Options, Result, Value, data::row_bytes, error::error};
+use crate::{Environment, Options, Result, Type, Value, data::row_bytes, error::error, plan::Expr};
 use std::{
     collections::HashMap,
     sync::{
@@ -130,19 +130,38 @@ impl RowBuffer {
 /// Numbers distinct keys in the order of their arrival.
 pub(super) struct KeyTable {
     numbers: HashMap<Box<[Value]>, usize, foldhash::fast::RandomState>,
+    /// The positions of the type `char(n)`. In `numbers` they have no padding.
+    padded: Vec<usize>,
+    /// The keys as they first came, if there are such positions.
+    originals: Vec<Box<[Value]>>,
     memory: Reservation,
 }
 
 impl KeyTable {
-    pub(super) fn new(memory: Reservation) -> Self {
-        Self { numbers: HashMap::default(), memory }
+    /// Returns a table for keys that begin with the values of these expressions.
+    pub(super) fn new(exprs: &[Expr], memory: Reservation) -> Self {
+        let padded = (0..exprs.len()).filter(|position| exprs[*position].kind == Type::Bpchar).collect();
+        Self { numbers: HashMap::default(), padded, originals: Vec::new(), memory }
     }
 
     pub(super) fn get(&self, key: &[Value]) -> Option<usize> {
         if key.is_empty() {
             return self.numbers.len().checked_sub(1);
         }
+        if !self.padded.is_empty() {
+            return self.numbers.get(&self.trimmed(key)).copied();
+        }
         self.numbers.get(key).copied()
+    }
+
+    fn trimmed(&self, key: &[Value]) -> Box<[Value]> {
+        let mut copy: Box<[Value]> = key.iter().map(Value::detached).collect();
+        for position in &self.padded {
+            if let Value::Text(text) = &key[*position] {
+                copy[*position] = text.trim_end_matches(' ').into();
+            }
+        }
+        copy
     }
 
     /// Returns the number of a key, and whether the key is new.
@@ -151,12 +170,20 @@ impl KeyTable {
             return Ok((number, false));
         }
         self.memory.grow(row_bytes(key) + ENTRY_BYTES)?;
-        self.numbers.insert(key.iter().map(Value::detached).collect(), self.numbers.len());
+        if !self.padded.is_empty() {
+            self.memory.grow(row_bytes(key))?;
+            self.originals.push(key.iter().map(Value::detached).collect());
+        }
+        self.numbers.insert(self.trimmed(key), self.numbers.len());
         Ok((self.numbers.len() - 1, true))
     }
 
     /// Moves the keys out, in the order of their numbers. They still count until the table is dropped.
     pub(super) fn take_keys(&mut self) -> Vec<Box<[Value]>> {
+        if !self.padded.is_empty() {
+            self.numbers.clear();
+            return std::mem::take(&mut self.originals);
+        }
         let mut keys = vec![Box::default(); self.numbers.len()];
         for (key, number) in std::mem::take(&mut self.numbers) {
             keys[number] = key;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 impl Execution {
     pub(super) fn distinct(&mut self, plan: Arc<Plan>) -> Result<Rows> {
-        let (mut seen, mut key) = (KeyTable::new(self.reservation()), Vec::new());
+        let (mut seen, mut key) = (KeyTable::new(&plan.exprs, self.reservation()), Vec::new());
         self.keep_rows(&Arc::clone(&plan), move |run| {
             run.evaluate_into(&plan.exprs, &mut key)?;
             Ok(seen.insert(&key)?.1)
@@ -31,7 +31,7 @@ impl Execution {
 
     pub(super) fn intersect_or_except(&mut self, plan: Arc<Plan>) -> Result<Rows> {
         let (mut keys, mut counts, mut key) =
-            (KeyTable::new(self.reservation()), Vec::<usize>::new(), Vec::new());
+            (KeyTable::new(&plan.exprs, self.reservation()), Vec::<usize>::new(), Vec::new());
         let mut right = self.open(&plan.inputs[1], None)?;
         while right(self)? {
             self.evaluate_into(&plan.exprs, &mut key)?;
@@ -59,7 +59,8 @@ impl Execution {
     }
 
     pub(super) fn recursive(&mut self, plan: Arc<Plan>, keeps_duplicates: bool) -> Result<Rows> {
-        let (mut input, mut seen) = (self.open(&plan.inputs[0], None)?, KeyTable::new(self.reservation()));
+        let (mut input, mut seen) =
+            (self.open(&plan.inputs[0], None)?, KeyTable::new(&plan.exprs, self.reservation()));
         let [mut round, mut previous] = [(); 2].map(|()| RowBuffer::new(self.reservation()));
         Ok(Box::new(move |run| {
             loop {
