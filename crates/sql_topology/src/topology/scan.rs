@@ -2,10 +2,11 @@
 use super::{Host, Result, SourceReader, rows::TimestampAt};
 use crate::{catalogue::Source, eval::RowError, format::Codec};
 use schema::data::Value;
-use std::fmt;
+use std::{fmt, sync::Arc};
 use streams::InputRecord;
 
-/// Reads the records of a stream or table. Which of them it refuses does not depend on the wanted columns.
+/// Reads the records of a stream or table. Which of them it refuses does not depend on the wanted columns. Clones are cheap.
+#[derive(Clone)]
 pub struct RowScanner {
     decoder: Decoder,
     row: Vec<Value>,
@@ -13,10 +14,11 @@ pub struct RowScanner {
     time_index: usize,
 }
 
+#[derive(Clone)]
 enum Decoder {
-    Plain(Box<PlainDecoder>),
+    Plain(Arc<PlainDecoder>),
     /// For a source with windows or with columns of headers.
-    General(Box<SourceReader>),
+    General(Arc<SourceReader>),
 }
 
 struct PlainDecoder {
@@ -37,7 +39,7 @@ impl RowScanner {
         let (key, value, formats) = (source.schema.key_fields(), source.schema.fields(), &source.formats);
         let time_index = value.len() + source.schema.headers().count();
         if source.window.is_some() || time_index > value.len() {
-            let decoder = Decoder::General(Box::new(SourceReader::new(source, host)?));
+            let decoder = Decoder::General(Arc::new(SourceReader::new(source, host)?));
             return Ok(Self { decoder, row: Vec::new(), time_index });
         }
         let row = vec![Value::Null; time_index + 3 + key.len()];
@@ -59,7 +61,7 @@ impl RowScanner {
             )?
             .reading_only(&|column| is_needed(&column.name)),
         };
-        Ok(Self { decoder: Decoder::Plain(Box::new(decoder)), row, time_index })
+        Ok(Self { decoder: Decoder::Plain(Arc::new(decoder)), row, time_index })
     }
 
     /// Returns the value columns of the source's processing schema, or `None` for a record without a value.

@@ -8,6 +8,7 @@ use super::{
 };
 use crate::{
     eval::RowError,
+    format::format_of,
     server::{
         Failure, Read, Reader, StartAt, TopicRecord,
         inference::{FAILS_ON_BAD_RECORD, HOW_TO_SKIP},
@@ -89,11 +90,7 @@ impl RecordScan {
                 && control.check_not_stopped().is_ok()
         };
         let registry_wait = RegistryWait::new(may_wait, drop);
-        let registry = execution.server.0.parts.host.registry.as_ref().map(|it| registry_wait.around(it));
-        let host = Host { now: Box::new(|| 0), log: Box::new(drop), registry };
-        let is_wanted = |name: &str| request.columns.iter().any(|index| table.fields[*index].name == name);
-        let scanner = RowScanner::new(&table.source, &host, &is_wanted)
-            .map_err(|error| Error::new(codes::SYSTEM_ERROR, error))?;
+        let scanner = scanner(&table, &request.columns, &execution, &registry_wait)?;
         let (input, mut buffer) = (open_input(&table, request, &execution)?, Reservation::default());
         if let Input::Topic(read) = &input {
             execution.reserve(&mut buffer, read.buffer_bytes)?;
@@ -152,6 +149,31 @@ impl RecordScan {
         control.count_skipped(1, &reason);
         Ok(())
     }
+}
+
+fn scanner(
+    table: &SourceTable,
+    columns: &[usize],
+    execution: &Execution,
+    wait: &Arc<RegistryWait>,
+) -> Result<RowScanner> {
+    if let Some((_, scanner)) = table.scanner.lock().as_ref().filter(|(known, _)| known == columns) {
+        return Ok(scanner.clone());
+    }
+    let formats = &table.source.formats;
+    let has_schemas =
+        [&formats.key_format, &formats.value_format].iter().any(|it| format_of(it.format).is_some());
+    let registry =
+        execution.server.0.parts.host.registry.as_ref().filter(|_| has_schemas).map(|it| wait.around(it));
+    let host = Host { now: Box::new(|| 0), log: Box::new(drop), registry };
+    let is_wanted = |name: &str| columns.iter().any(|index| table.fields[*index].name == name);
+    let scanner = RowScanner::new(&table.source, &host, &is_wanted)
+        .map_err(|error| Error::new(codes::SYSTEM_ERROR, error))?;
+    // A scanner that waits for the registry belongs to its statement.
+    if !has_schemas {
+        *table.scanner.lock() = Some((columns.to_vec(), scanner.clone()));
+    }
+    Ok(scanner)
 }
 
 fn open_input(table: &SourceTable, request: &ScanRequest, execution: &Execution) -> Result<Input> {

@@ -5,6 +5,7 @@ use crate::{
     engine::{Engine, Session},
     server::{Failure, Server, inference::topic_named},
     text::{self, SourceKind, SqlType, Statement},
+    topology::RowScanner,
 };
 use base::CollectOrdered;
 use parking_lot::Mutex;
@@ -26,6 +27,8 @@ pub(super) struct SourceTable {
     pub origin: Origin,
     /// Those whose rights it has.
     pub topics: Vec<String>,
+    /// The columns of the latest scan, and an unused scanner for them. Building one costs more than a lookup by key.
+    pub scanner: Mutex<Option<(Vec<usize>, RowScanner)>>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -79,6 +82,7 @@ impl SourceTable {
             fields,
             origin: Origin::Declaration,
             topics: vec![source.topic.clone()],
+            scanner: Mutex::default(),
         }
     }
 
@@ -124,6 +128,7 @@ impl SourceTable {
             fields: Vec::new(),
             origin: Origin::View,
             topics: selection.plan.physical_plan.topics().into_iter().map(str::to_owned).collect(),
+            scanner: Mutex::default(),
         })
     }
 
