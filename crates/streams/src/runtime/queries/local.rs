@@ -81,6 +81,12 @@ impl QueriedStore {
 }
 
 impl PageRequest {
+    /// Whether it reads one value, which costs less than handing it to another thread.
+    pub(super) fn is_lookup(&self) -> bool {
+        matches!(self.store.spec.kind, StoreKind::KeyValue | StoreKind::Plain)
+            && self.selection.keys.only_key().is_some()
+    }
+
     pub(super) fn read(&self, shared: &Shared) -> Result<PageResponse, Error> {
         if let Err(reason) = self.replica(shared) {
             return Ok(PageResponse::NotServed(reason));

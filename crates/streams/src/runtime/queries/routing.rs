@@ -7,11 +7,7 @@ use super::{
     Queries, QueryError, http,
     local::{PageRequest, PageResponse},
 };
-use crate::{
-    instance::shared::Shared,
-    model::ids::Host,
-    state::store::{Page, StoreKind},
-};
+use crate::{instance::shared::Shared, model::ids::Host, state::store::Page};
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -69,8 +65,7 @@ pub(super) async fn read_here(
     if let Err(reason) = request.replica(&shared) {
         return Ok(PageResponse::NotServed(reason));
     }
-    let has_one_value = matches!(request.store.spec.kind, StoreKind::KeyValue | StoreKind::Plain);
-    let read = if has_one_value && request.selection.keys.only_key().is_some() {
+    let read = if request.is_lookup() {
         request.read(&shared)
     } else {
         let request = request.clone();

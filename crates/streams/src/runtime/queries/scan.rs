@@ -221,9 +221,15 @@ impl Merge {
             max_lag: source.max_lag,
         };
         let requests: Vec<PageRequest> = self.drained.iter().take(CONCURRENT_PAGES).map(request).collect();
-        if let [request] = &requests[..] {
-            let fetched = routing::fetch(&source.queries, request).await?;
-            self.add_page(request.partition, fetched);
+        let is_local_lookup = |request: &PageRequest| {
+            request.is_lookup()
+                && source.queries.shared().is_ok_and(|shared| request.replica(&shared).is_ok())
+        };
+        if requests.len() == 1 || requests.iter().all(is_local_lookup) {
+            for request in &requests {
+                let fetched = routing::fetch(&self.source.queries, request).await?;
+                self.add_page(request.partition, fetched);
+            }
             return Ok(());
         }
         let mut fetches = JoinSet::new();
