@@ -29,6 +29,9 @@ use std::{
     time::{Duration, Instant},
 };
 
+/// A little more than the default of `broker.heartbeat.interval.ms`.
+const NEXT_HEARTBEAT: Duration = Duration::from_millis(2500);
+
 /// When each broker's last heartbeat came. Only the leading controller knows this, in memory.
 #[derive(Clone, Debug)]
 pub struct Sessions {
@@ -193,8 +196,10 @@ impl Sessions {
         let Some((broker, session)) = broker.zip(self.sessions.get_mut(&node.id)) else {
             return Decision::reply(false);
         };
-        let is_alive = session.has_heartbeat && session.heard_at >= node.overdue_at;
-        if is_alive || now < session.heard_at + Self::MINIMUM {
+        // Heartbeats that go on without keepalives prove that it lives. A broker that receives nothing sends only one more.
+        let has_later_heartbeat = session.has_heartbeat && session.heard_at >= node.overdue_at;
+        let grace = if has_later_heartbeat { NEXT_HEARTBEAT } else { Self::MINIMUM };
+        if now < session.heard_at + grace {
             return Decision::reply(false);
         }
         let records = demote(image, broker, overdue);

@@ -37,7 +37,7 @@ pub struct SilentNode {
     pub id: NodeId,
     /// The broker epoch in its last keepalive.
     pub broker_epoch: BrokerEpoch,
-    /// When its next keepalive was overdue. A heartbeat after that proves that it lives.
+    /// When its next keepalive was overdue. A heartbeat after that delays its replacement.
     pub overdue_at: Instant,
 }
 

@@ -58,7 +58,8 @@ fn a_silent_broker_is_fenced_until_it_knows_that() {
     assert_eq!(controller.leaders("t"), [2, 3]);
     assert!(controller.heartbeat(2000, before).is_fenced);
     assert!(!controller.heartbeat(2100, controller.image.last_offset()).is_fenced);
-    assert!(!controller.replace(3000, &[1]), "its heartbeats are back before its keepalives");
+    assert!(!controller.replace(4599, &[1]), "its heartbeats are back before its keepalives");
+    assert!(controller.replace(4600, &[1]), "they have not gone on");
 }
 
 #[test]
