@@ -106,6 +106,7 @@ impl Snapshot {
 
     pub(super) fn will_read_whole(&self, table: &TableId) -> bool {
         self.will_read(table)
+            && !self.settings.snapshot_queries.contains_key(&table.to_string())
             && self.progress.as_ref().is_some_and(|it| it.table != *table || it.after.is_none())
     }
 
