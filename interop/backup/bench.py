@@ -20,18 +20,15 @@ from pathlib import Path
 import long_tier
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient, OffsetSpec
+from measurements import CpuTimer, report
 from nodes import CLUSTER_ID, TIERING, Cluster, login, mainstem
 from servers import HTTP, S3, Settings, running, seaweedfs, until
 
 FOLDER, GROUP, MIB, RUNS = Path(sys.argv[1]), sys.argv[2], int(sys.argv[3]), int(sys.argv[4])
 SEGMENT_MIB = 32
-SETTINGS = TIERING | {"mainstem.durability": "os"}
-IN_FOLDER = SETTINGS | {"mainstem.remote.url": f"file://{FOLDER}/bucket"}
+WARM_UP_PASSES = 5
+IN_FOLDER = TIERING | {"mainstem.remote.url": f"file://{FOLDER}/bucket"}
 REQUESTS = "mainstem_remote_requests_total"
-
-
-def report(name: str, unit: str, value: float, side: str = "mainstem") -> None:
-    print(json.dumps({"name": name, "unit": unit, "side": side, "value": value}), flush=True)
 
 
 def produce(cluster: Cluster, mib: int) -> None:
@@ -69,17 +66,19 @@ def kafka() -> None:
     with Cluster(FOLDER / "ours", [1], IN_FOLDER) as ours, Cluster(FOLDER / "kafka", [1], settings) as peer:
         java, file = json.loads(os.environ["PEER_JAVA"]), str(peer.files[0])
         subprocess.run([*java, "kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c", file], capture_output=True, check=True)
-        peer.enter_context(running([*java, "kafka.Kafka", file], peer.folder))
+        jvm = peer.enter_context(running([*java, "kafka.Kafka", file], peer.folder))
         until("Kafka", lambda: "Kafka Server started" in (peer.folder / "log").read_text())
         ours.start()
         fill(ours)
         fill(peer)
         # For Java's compiler.
-        consume(peer)
+        for _ in range(WARM_UP_PASSES):
+            consume(peer)
         for _ in range(RUNS):
             restart(ours)
             report(name, "MiB/s", consume(ours))
-            report(name, "MiB/s", consume(peer), "peer")
+            timer = CpuTimer(jvm.pid)
+            report(name, "MiB/s", consume(peer), "peer", timer.jit_share())
 
 
 class Distance(socketserver.ThreadingTCPServer):
@@ -122,7 +121,7 @@ def download(s3: S3, prefix: str, connections: int = 1) -> float:
 
 def s3() -> None:
     with seaweedfs(FOLDER / "s3") as near:
-        settings = SETTINGS | login(near.port) | {"mainstem.remote.url": "s3://data/tier"}
+        settings = TIERING | login(near.port) | {"mainstem.remote.url": "s3://data/tier"}
         with Cluster(FOLDER / "ours", [1], settings) as cluster:
             cluster.start()
             fill(cluster)
@@ -184,15 +183,15 @@ def objects() -> None:
 def latency() -> None:
     backups: Settings = {"mainstem.backup.url": f"file://{FOLDER}/bucket", "mainstem.backup.interval.ms": "2000"}
     for _ in range(RUNS):
-        for name, settings in [("no bucket", SETTINGS), ("tiering", IN_FOLDER), ("a restore point every 2 s", SETTINGS | backups)]:
+        for name, settings in [("no bucket", TIERING), ("tiering", IN_FOLDER), ("a restore point every 2 s", TIERING | backups)]:
             with Cluster(FOLDER / "ours", [1], settings) as cluster:
                 cluster.start()
                 if settings is IN_FOLDER:
                     cluster.create_tiered("t", SEGMENT_MIB << 20)
                 else:
                     cluster.run("topic", "create", "t", f"--config=segment.bytes={SEGMENT_MIB << 20}")
-                result = cluster.json("perf", "produce", "t", "-n", 200_000, "-s", 1024, "--rate", 20_000)
-                report(f"produce 20 MiB/s with {name}, p99", "ms", result["latency_ms"]["p99"])
+                result = cluster.json("perf", "produce", "t", "-n", MIB * 200, "-s", 1024, "--rate", 20_000)
+                report(f"flushed produce of 20 MiB/s with {name}, p99", "ms", result["latency_ms"]["p99"])
             shutil.rmtree(FOLDER)
 
 
@@ -212,11 +211,11 @@ def replica() -> None:
 
 def backup() -> None:
     with seaweedfs(FOLDER / "s3") as store:
-        with Cluster(FOLDER / "ours", [1], SETTINGS) as cluster:
+        with Cluster(FOLDER / "ours", [1], TIERING) as cluster:
             cluster.start()
             cluster.run("topic", "create", "t", "-p", 4)
             produce(cluster, MIB)
-        with Cluster(FOLDER / "ours", [1], SETTINGS | login(store.port) | {"mainstem.backup.url": "s3://data"}) as cluster:
+        with Cluster(FOLDER / "ours", [1], TIERING | login(store.port) | {"mainstem.backup.url": "s3://data"}) as cluster:
             cluster.start()
             until("restore point", lambda: cluster.metric("mainstem_backup_size_bytes"), 900)
             report("first restore point to SeaweedFS", "MiB/s", MIB / cluster.metric("mainstem_backup_age_seconds"))

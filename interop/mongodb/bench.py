@@ -1,32 +1,23 @@
 """Documents per CPU second of our worker and of Apache Kafka's with the original jars. The best run counts, so that Java is warm."""
 
 import argparse
-import os
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from datetime import UTC, datetime
-from pathlib import Path
 
+from measurements import CpuTimer, report
 from rig import CHANGES, Broker, ReplicaSet, Worker, until
 
-KINDS = ["stream", "copy", "debezium-stream", "debezium-snapshot", "sink"]
+KINDS = {
+    "stream": "MongoDB's source, stream",
+    "copy": "MongoDB's source, copy",
+    "debezium-stream": "Debezium's source, stream",
+    "debezium-snapshot": "Debezium's source, snapshot",
+    "sink": "MongoDB's sink",
+}
+SIDES = {"ours": "mainstem", "theirs": "peer"}
 
 
-def ticks(stat: str) -> int:
-    return sum(int(field) for field in stat.rsplit(")", 1)[1].split()[11:13])
-
-
-def cpu_seconds(worker: Worker) -> float:
-    """Java's compilers do not count, because their work ends in a long run."""
-    process = Path(f"/proc/{worker.process.pid}")
-    total = ticks((process / "stat").read_text())
-    for thread in (process / "task").iterdir():
-        with suppress(OSError):
-            stat = (thread / "stat").read_text()
-            total -= ticks(stat) if "CompilerThre" in stat else 0
-    return total / os.sysconf("SC_CLK_TCK")
-
-
-def measure(name: str, rows: int, runs: int, kinds: list[str]) -> dict[str, float]:
+def measure(name: str, rows: int, runs: int, kinds: list[str]) -> None:
     """Each run works off the same backlog of inserts."""
     with ExitStack() as stack:
         database, broker = ReplicaSet(stack), Broker(stack)
@@ -47,32 +38,31 @@ def measure(name: str, rows: int, runs: int, kinds: list[str]) -> dict[str, floa
         sources = {"stream": source, "copy": database.source("d"), "debezium-snapshot": debezium}
         sources["debezium-stream"] = debezium | {"snapshot.mode": "no_data", "capture.start.op.time": str((start.time + 1) << 32)}
 
-        def run(kind: str, number: int) -> float:
-            connector, before = f"{kind}{number}", cpu_seconds(worker)
+        def run(kind: str, number: int) -> tuple[float, float]:
+            connector, timer = f"{kind}{number}", CpuTimer(worker.process.pid)
             if kind == "sink":
                 worker.create(connector, database.sink("stream0.d.c") | CHANGES | {"collection": connector})
                 until("documents", lambda: database.client["copy"][connector].estimated_document_count() == rows, 900)
             else:
                 worker.create(connector, sources[kind] | {"topic.prefix": connector})
                 until("records", lambda: broker.count(f"{connector}.d.c") == rows, 900)
-            seconds = cpu_seconds(worker) - before
+            seconds, jit = timer.seconds(), timer.jit_share()
             worker.request("DELETE", f"/connectors/{connector}")
-            return rows / max(seconds, 0.01)
+            # Java's compilers do not count, because their work ends in a long run.
+            return rows / max(seconds * (1 - jit), 0.01), jit
 
         if "sink" in kinds and "stream" not in kinds:
             run("stream", 0)
-        results = {
-            f"{kind}, documents/CPU-s": max(run(kind, number) for number in range(runs)) for kind in KINDS if kind in kinds
-        }
-        return results | {"peak resident memory, MiB": worker.peak_mebibytes()}
+        for kind in (it for it in KINDS if it in kinds):
+            rate, jit = max(run(kind, number) for number in range(runs))
+            report(KINDS[kind], "thousand documents per CPU-s", rate / 1000, SIDES[name], jit)
+        report("peak memory of the worker", "MiB", worker.peak_mebibytes(), SIDES[name])
 
 
 parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument("--rows", type=int, default=100_000)
 parser.add_argument("--runs", type=int, default=4)
-parser.add_argument("--only", nargs="+", choices=KINDS, default=KINDS)
+parser.add_argument("--only", nargs="+", choices=KINDS, default=list(KINDS))
 options = parser.parse_args()
-ours, theirs = (measure(name, options.rows, options.runs, options.only) for name in ("ours", "theirs"))
-print("| what | Mainstem | originals | ours : theirs |\n|---|---:|---:|---:|")
-for what, value in ours.items():
-    print(f"| {what} | {value:,.0f} | {theirs[what]:,.0f} | {value / theirs[what]:.2f} |")
+for contestant in SIDES:
+    measure(contestant, options.rows, options.runs, options.only)

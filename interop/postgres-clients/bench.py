@@ -7,9 +7,9 @@ import re
 import statistics
 import time
 from collections.abc import Callable
-from pathlib import Path
 
 import duckdb
+from measurements import cpu_seconds, report
 from servers import POSTGRES, Dev, Server, folder, run, start_postgres, until
 
 KEYS = 10_000
@@ -25,8 +25,8 @@ AGGREGATE = "SELECT country, count(*), sum(price) FROM {} WHERE price > 20 GROUP
 def lookups(server: Server, table: str, clients: int, seconds: int, options: str = "") -> float:
     script = folder() / "lookup.sql"
     script.write_text(f"\\set key random(0, {KEYS - 1})\nSELECT * FROM {table} WHERE id = :key;\n")
-    report = run(POSTGRES / "pgbench", "-n", "-M", "prepared", "-c", clients, "-T", seconds, "-f", script, server.url, env=os.environ | {"PGOPTIONS": options})
-    return float(re.search(r"tps = ([\d.]+)", report)[1])
+    output = run(POSTGRES / "pgbench", "-n", "-M", "prepared", "-c", clients, "-T", seconds, "-f", script, server.url, env=os.environ | {"PGOPTIONS": options})
+    return float(re.search(r"tps = ([\d.]+)", output)[1])
 
 
 def measure_lookups(dev: Dev, seconds: int) -> None:
@@ -40,13 +40,9 @@ def measure_lookups(dev: Dev, seconds: int) -> None:
     for clients in [1, 8]:
         theirs = lookups(postgres, "totals", clients, seconds)
         for table, kind, options in LOOKUPS:
-            ours = lookups(dev, table, clients, seconds, options)
-            print(f"lookups in {kind}, {clients} clients: {ours:,.0f}/s; PostgreSQL {theirs:,.0f}/s; ratio {ours / theirs:.2f}")
-
-
-def cpu_seconds(pid: int) -> float:
-    fields = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+            name = f"lookups in {kind}, {clients} at a time"
+            report(name, "1/s", lookups(dev, table, clients, seconds, options))
+            report(name, "1/s", theirs, "peer")
 
 
 def median_cost(clock: Callable[[], float], work: Callable[[str], object], query: str) -> float:
@@ -75,11 +71,13 @@ def measure_scans(dev: Dev, records: int) -> None:
             before = time.perf_counter()
             connection.execute(f"SELECT * FROM {name} LIMIT 10")
             first, later = time.perf_counter() - before, median_cost(time.perf_counter, connection.execute, f"SELECT * FROM {name} LIMIT 10")
-            print(f"LIMIT 10 of {kind}: {1000 * first:.1f} ms at first, then {1000 * later:.1f} ms")
+            report(f"the first `LIMIT 10` of {kind}", "ms", 1000 * first)
+            print(f"a later LIMIT 10 of {kind}: {1000 * later:.1f} ms")
             assert connection.execute(AGGREGATE.format(name)).fetchall() == duck.execute(of_file).fetchall()
             # The broker is in the same process, so its time counts.
-            ours = records / median_cost(lambda: cpu_seconds(dev.process.pid), connection.execute, AGGREGATE.format(name))
-            print(f"GROUP BY over {kind}: {ours:,.0f} records per CPU second; DuckDB {theirs:,.0f}; ratio {ours / theirs:.2f}")
+            seconds = median_cost(lambda: cpu_seconds(dev.process.pid), connection.execute, AGGREGATE.format(name))
+            for side, rate in [("mainstem", records / max(seconds, 0.01)), ("limit", theirs)]:
+                report(f"filter and `GROUP BY` over {kind}", "thousand records per CPU-s", rate / 1000, side)
 
 
 def latencies(work: Callable[[], object], seconds: float) -> str:

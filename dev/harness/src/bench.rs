@@ -9,17 +9,20 @@
 
 mod acls;
 mod adhoc;
+mod all;
 mod buckets;
 mod capture;
 mod client;
 mod cluster;
 mod compaction;
 mod connect;
+mod connectors;
 mod console;
 mod coordinators;
 mod failover;
 mod http;
 mod jdbc;
+mod jit;
 mod moves;
 mod peers;
 pub(crate) mod postgres;
@@ -27,10 +30,12 @@ mod probe;
 mod registry;
 mod report;
 mod results;
+mod script;
 mod sql;
 mod sql_queries;
 mod streams;
 mod tls;
+mod trickle;
 
 use crate::{
     interop::{
@@ -231,9 +236,11 @@ pub fn run(arguments: &[String]) -> Result<()> {
     match arguments.split_first().map(|(first, rest)| (first.as_str(), rest)) {
         Some(("acls", rest)) => acls::run(&Options::parse(rest)?),
         Some(("adhoc", rest)) => adhoc::run(rest),
+        Some(("all", rest)) => all::run(&all::Options::parse(rest)?),
         Some(("broker", rest)) => peers::run(&peers::Options::parse(rest)?),
         Some(("buckets", rest)) => buckets::run(rest),
-        Some(("mongodb", rest)) => crate::interop::mongodb::bench(rest),
+        Some(("mongodb", rest)) => connectors::mongodb(rest),
+        Some(("iceberg", rest)) => connectors::iceberg(rest),
         Some(("capture", rest)) => capture::run(rest),
         Some(("client", rest)) => client::run(&client::Options::parse(rest)?),
         Some(("cluster", rest)) => cluster::run(&cluster::Options::parse(rest)?),
@@ -245,10 +252,10 @@ pub fn run(arguments: &[String]) -> Result<()> {
         Some(("moves", rest)) => moves::run(rest),
         Some(("failover", rest)) => failover::run(&failover::Options::parse(rest)?),
         Some(("registry", rest)) => registry::run(&registry::Options::parse(rest)?),
-        Some(("report", rest)) => report::run(rest),
         Some(("sql", rest)) => sql::run(&sql::Options::parse(rest)?),
         Some(("sql-queries", rest)) => sql_queries::run(&sql_queries::Options::parse(rest)?),
         Some(("streams", rest)) => streams::run(&streams::Options::parse(rest)?),
+        Some(("trickle", rest)) => trickle::run(rest),
         Some(("tls", rest)) => tls::run(&Options::parse(rest)?),
         _ => one_node(&Options::parse(arguments)?),
     }
@@ -305,18 +312,17 @@ fn one_node(options: &Options) -> Result<()> {
 }
 
 fn start(tools: &Tools, kind: Kind, durability: Durability) -> Result<(Broker, f64)> {
-    start_in(tools, kind, &tools.run_folder("bench"), durability)
+    start_in(tools, kind, &tools.run_folder("bench"), durability.settings(kind))
 }
 
 /// Also returns the milliseconds up to the first acknowledged record.
-fn start_in(tools: &Tools, kind: Kind, folder: &Path, durability: Durability) -> Result<(Broker, f64)> {
+fn start_in(tools: &Tools, kind: Kind, folder: &Path, settings: &[(&str, &str)]) -> Result<(Broker, f64)> {
     let folder = folder.join(kind.name());
     let mut first = Duration::ZERO;
-    let broker =
-        Broker::start_watched(tools, kind, &folder, durability.settings(kind), |started, address| {
-            first = probe::first_acknowledged(started, address)?;
-            Ok(())
-        })?;
+    let broker = Broker::start_watched(tools, kind, &folder, settings, |started, address| {
+        first = probe::first_acknowledged(started, address)?;
+        Ok(())
+    })?;
     Ok((broker, milliseconds(first)))
 }
 

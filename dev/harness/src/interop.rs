@@ -28,7 +28,7 @@ mod dist;
 mod files;
 mod folder;
 mod functions;
-mod iceberg;
+pub(crate) mod iceberg;
 mod java;
 mod java_worker;
 mod kcat;

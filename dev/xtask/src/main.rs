@@ -40,6 +40,12 @@ cargo xtask COMMAND
           --provision               only download and build what the suites need
   bench                  the scoreboard, ours beside Apache Kafka
           --runs N  --gib N  --durability os|flush  --broker mainstem|kafka|both  --only TEXT
+  bench all              all rows of docs/performance.md, in half an hour; continues an earlier run of the same binary
+          --docs                    write them into that page
+          --only GROUP,...          measure these groups again
+          --minutes N               stop after this time, and stop a group that takes far too long; 0 only reports
+          --smoke                   install the peers, and run each group at a tiny size
+          --commit COMMIT           the commit that MAINSTEM_BINARY is a release build of
   bench acls             what 10,000 ACLs add to the smallest requests
           --runs N
   bench broker           the broker's headline rows, ours beside Apache Kafka and a plain copy; about 15 minutes
@@ -57,7 +63,9 @@ cargo xtask COMMAND
           --gib N  --codec none|gzip|snappy|lz4|zstd
   bench jdbc             the JDBC source and sink beside PostgreSQL's own COPY and INSERT
   bench buckets          tiered storage beside Apache Kafka and a plain download; backup and restore
-          --runs N  --mib N  --only kafka|s3|requests|objects|latency|replica|backup
+          --runs N  --mib N  --only kafka,s3,requests,objects,latency,replica,backup
+  bench iceberg          the Iceberg sink beside Apache's
+          --rows N  --batches N  --warm-up BATCHES
   bench mongodb          the connectors for MongoDB beside the original jars
   bench capture          change data capture from PostgreSQL beside Debezium
   bench connect          our Connect worker beside Apache Kafka Connect's
@@ -70,8 +78,6 @@ cargo xtask COMMAND
           --broker mainstem|kafka
   bench registry         a registry with many schemas: its start, its memory, and lookups by id
           --schemas N  --clients N  --seconds N
-  bench report           tables and a chart of the last runs of the benchmarks that write their values to target/bench
-          --docs                    put them into docs/performance.md
   bench sql              a large table: its memory, a restart, and pull queries by key
           --keys N  --budget-mib N  --clients N  --seconds N
   bench adhoc            lookups beside PostgreSQL, an aggregate beside DuckDB, and the time of a LIMIT
@@ -83,6 +89,8 @@ cargo xtask COMMAND
           --runs N  --events N  --broker mainstem|kafka  --only TEXT
   bench tls              bytes through TLS for each processor second, ours beside Apache Kafka
           --runs N  --gib N  --broker mainstem|kafka|both
+  bench trickle          the README's example at 100 orders a second: processor time, writes, delay and memory
+          --seconds N  --batch N
   chaos [ROW...|all]     nodes that really fail while clients write; without a row, the list of rows
           --episodes N  --minutes N  --seed N  --binary PATH
           --from PATH               the binary of an earlier release, for the row of the rolling upgrade

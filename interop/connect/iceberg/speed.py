@@ -1,22 +1,21 @@
 """Measures the rows per CPU second of this sink and of Apache's, with the same records and settings."""
 
+import argparse
 import functools
 import json
-import os
 import subprocess
-import sys
 from pathlib import Path
 
 from apache import APACHE, OURS, standalone
+from measurements import CpuTimer, report
 from servers import Settings, until
 from stage import Stage
 
-BATCH_ROWS, WARM_UP_BATCHES, BATCHES = 250_000, 4, 8
-
-
-def cpu_seconds(pid: int) -> float:
-    fields = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+COMMANDS = {"mainstem": OURS, "peer": APACHE}
+MODES: dict[str, Settings] = {
+    "appends": {},
+    "upserts": {"iceberg.tables.upsert-mode-enabled": "true", "iceberg.tables.default-id-columns": "id"},
+}
 
 
 def committed_rows(metadata: Path) -> int:
@@ -32,32 +31,41 @@ def orders(numbers: range) -> bytes:
     return "".join(line % (it * 7919 % 10**6, it % 50_000, it % 9973, it**3) for it in numbers).encode()
 
 
-def measure(stage: Stage, name: str, command: list[str], more: Settings) -> float:
+def measure(stage: Stage, mode: str, side: str, options: argparse.Namespace) -> None:
     """Each batch gets its own commit, so that our sink also compacts."""
-    folder, seconds = stage.folder / name, []
+    name, rows = f"{side}-{mode}", options.rows
+    folder, timers = stage.folder / name, []
     sink = {"name": name, "topics": name, "iceberg.tables": "db.orders", "iceberg.control.commit.interval-ms": "2000"}
     metadata = folder / "db/orders/metadata"
     stage.create_topic(name, 3)
-    with standalone(stage, folder, command, [sink | more | {"iceberg.control.commit.timeout-ms": "2000"}]) as process:
-        for end in range(BATCH_ROWS, (WARM_UP_BATCHES + BATCHES + 1) * BATCH_ROWS, BATCH_ROWS):
+    with standalone(stage, folder, COMMANDS[side], [sink | MODES[mode] | {"iceberg.control.commit.timeout-ms": "2000"}]) as process:
+        for end in range(rows, (options.warm_up + options.batches + 1) * rows, rows):
+            timers.append(CpuTimer(process.pid))
             subprocess.run(
                 [OURS[0], "produce", "-b", stage.address, name],
-                input=orders(range(end - BATCH_ROWS, end)),
+                input=orders(range(end - rows, end)),
                 capture_output=True,
                 check=True,
             )
             until(f"{end} rows", lambda end=end: committed_rows(metadata) == end)
-            seconds.append(cpu_seconds(process.pid))
+        timer = timers[options.warm_up]
+        report(mode, "thousand rows per CPU-s", options.batches * rows / 1000 / timer.seconds(), side, timer.jit_share())
         peak_mib = int(Path(f"/proc/{process.pid}/status").read_text().split("VmHWM:")[1].split()[0]) // 1024
-    rate = BATCHES * BATCH_ROWS / (seconds[-1] - seconds[-1 - BATCHES])
-    print(f"figure: {name}: {rate:,.0f} rows per CPU second, at most {peak_mib} MiB", file=sys.stderr)
-    return rate
+        report(f"{mode}, peak memory", "MiB", peak_mib, side)
 
 
-def appends_beside_apaches_sink(stage: Stage) -> None:
-    ratio = measure(stage, "appends", OURS, {}) / measure(stage, "apache-appends", APACHE, {})
-    print(f"figure: {ratio:.1f} times the rate of Apache's sink", file=sys.stderr)
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("folder", type=Path)
+    parser.add_argument("--rows", type=int, default=250_000, help="of each batch")
+    parser.add_argument("--batches", type=int, default=8)
+    parser.add_argument("--warm-up", type=int, default=4, help="batches that do not count")
+    options = parser.parse_args()
+    with Stage(options.folder) as stage:
+        stage.restart_broker()
+        for mode, side in [("appends", "mainstem"), ("appends", "peer"), ("upserts", "mainstem")]:
+            measure(stage, mode, side, options)
 
 
-def upserts(stage: Stage) -> None:
-    measure(stage, "upserts", OURS, {"iceberg.tables.upsert-mode-enabled": "true", "iceberg.tables.default-id-columns": "id"})
+if __name__ == "__main__":
+    main()

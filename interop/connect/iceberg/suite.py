@@ -1,6 +1,6 @@
 """Runs the checks of the suites for Iceberg, and prints one line of JSON for each.
 
-Usage: suite.py quick|long|speed FOLDER [PART OF A NAME]
+Usage: suite.py quick|long FOLDER [PART OF A NAME]
 
 The environment has MAINSTEM_BINARY, ICEBERG_CLASSES, CONNECT_CLASSES and SEAWEEDFS. PYTHONPATH has the folder of the suite `files`.
 """
@@ -14,7 +14,6 @@ import capture
 import catalogs
 import changes
 import foreign
-import speed
 from stage import Stage
 
 
@@ -23,10 +22,6 @@ def main(kind: str, stage: Stage) -> None:
     # Importing it needs the address of the broker.
     from run import check
 
-    if kind == "speed":
-        check(speed.appends_beside_apaches_sink, stage)
-        check(speed.upserts, stage)
-        return
     if kind == "quick":
         check(catalogs.commits_with_lost_responses_count_once, stage)
         check(catalogs.records_choose_their_tables, stage)

@@ -1,12 +1,13 @@
 //! Ad-hoc queries on the PostgreSQL port, beside PostgreSQL and DuckDB. The measurements are in `interop/postgres-clients/bench.py`.
 
-use crate::{
-    interop::{
-        broker, postgres_clients,
-        provision::{self, Need},
-        sql_peers,
-    },
-    steps,
+use super::{
+    results::{Part, Results},
+    script,
+};
+use crate::interop::{
+    broker, postgres_clients,
+    provision::{self, Need},
+    sql_peers::{self, DUCKDB},
 };
 use anyhow::Result;
 
@@ -15,7 +16,9 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
     let (clients, duckdb) = (postgres_clients::packages(&tools).join("python"), sql_peers::duckdb(&tools));
     broker::build()?;
     let mut python = postgres_clients::python(&tools);
-    steps::run(
-        python.env("PYTHONPATH", std::env::join_paths([clients, duckdb])?).arg("bench.py").args(arguments),
-    )
+    python.env("PYTHONPATH", std::env::join_paths([clients, duckdb])?).arg("bench.py").args(arguments);
+    let mut results =
+        Results::new(Part { name: "adhoc", peer: "PostgreSQL 15", limit: &format!("DuckDB {DUCKDB}") });
+    script::run(&mut python, &mut results)?;
+    results.finish()
 }

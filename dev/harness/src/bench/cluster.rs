@@ -9,7 +9,7 @@
 use super::{FAST_FILE_DELETION, GIB, Metric, RECORD, RUN_TIMEOUT, Scoreboard, processor_seconds};
 use crate::interop::{
     broker::{self, JAVA_RUNS_LONG, Kind},
-    nodes::{COUNT, Nodes, Setup},
+    nodes::{COUNT, DEFAULT, Nodes, Setup},
     process,
     provision::{self, KAFKA, Need, Tools},
 };
@@ -29,13 +29,13 @@ const IDLE: Duration = Duration::from_secs(10);
 pub(super) const SETTINGS: &[(&str, &str)] = &[
     ("default.replication.factor", "3"),
     ("min.insync.replicas", "2"),
-    // The defaults of Kafka, which tests make shorter.
-    ("broker.heartbeat.interval.ms", "2000"),
-    ("broker.session.timeout.ms", "9000"),
-    ("replica.lag.time.max.ms", "30000"),
-    ("replica.fetch.wait.max.ms", "500"),
-    ("num.network.threads", "3"),
-    ("num.io.threads", "8"),
+    // Tests make these smaller.
+    ("broker.heartbeat.interval.ms", DEFAULT),
+    ("broker.session.timeout.ms", DEFAULT),
+    ("replica.lag.time.max.ms", DEFAULT),
+    ("replica.fetch.wait.max.ms", DEFAULT),
+    ("num.network.threads", DEFAULT),
+    ("num.io.threads", DEFAULT),
     FAST_FILE_DELETION,
 ];
 

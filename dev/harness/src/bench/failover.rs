@@ -1,11 +1,12 @@
-//! How long writes pause when a node is killed: three nodes of ours beside three of Apache Kafka, with default timeouts.
+//! How long writes pause when a node is killed or falls silent: three nodes of ours beside three of Apache Kafka, with default timeouts.
 //!
 //! A producer of librdkafka writes single records to a partition that the node leads, with `acks=all`. The pause is the longest time
 //! from handing a record to it until its acknowledgement, so it includes the time that the client takes to find the new leader.
+//! A silent node is frozen, and the producer is ours with its default settings, because librdkafka would wait for its own timeout.
 //!
 //! Not here: assertions. A metric that falls short of its goal is for a person to look at.
 
-use super::{Metric, RUN_TIMEOUT, Scoreboard};
+use super::{Metric, RUN_TIMEOUT, Scoreboard, cluster::SETTINGS, results::Row};
 use crate::interop::{
     broker::{self, JAVA_RUNS_LONG, Kind},
     nodes::{Nodes, Setup},
@@ -26,18 +27,6 @@ const RECORDS_PER_SECOND: u64 = 100;
 /// How long the producer writes before the kill, and in all.
 const BEFORE_KILL: Duration = Duration::from_secs(4);
 const WRITING: Duration = Duration::from_secs(10);
-
-/// The defaults of Kafka, which tests make shorter.
-const SETTINGS: &[(&str, &str)] = &[
-    ("default.replication.factor", "3"),
-    ("min.insync.replicas", "2"),
-    ("broker.heartbeat.interval.ms", "2000"),
-    ("broker.session.timeout.ms", "9000"),
-    ("replica.lag.time.max.ms", "30000"),
-    ("replica.fetch.wait.max.ms", "500"),
-    ("num.network.threads", "3"),
-    ("num.io.threads", "8"),
-];
 
 struct Case {
     name: &'static str,
@@ -128,16 +117,49 @@ fn measure(tools: &Tools, folder: &Path, kind: Kind, case: &Case) -> Result<f64>
     kill_one(tools, &nodes, folder, case)
 }
 
-/// The pause in seconds when a leader is killed that does not lead the controllers.
-pub(super) fn pause_after_kill(tools: &Tools, nodes: &Nodes, folder: &Path) -> Result<f64> {
-    kill_one(tools, nodes, folder, &CASES[0])
+/// Returns the pauses in seconds after a silent leader, a silent leader of the controllers, and a kill. The last node stays down.
+pub(super) fn pauses(tools: &Tools, nodes: &Nodes, folder: &Path) -> Result<Vec<(Row, f64)>> {
+    let row = |after: &str| Row::cost(format!("3 nodes: pause of {after}"), "s");
+    let silent = freeze_one(nodes, folder, "silent-broker", leading_controller(nodes)? % 3 + 1)?;
+    let controller = freeze_one(nodes, folder, "silent-controller", leading_controller(nodes)?)?;
+    Ok(vec![
+        (row("our producer after a leader falls silent"), silent),
+        (row("our producer after a leader falls silent that led the controllers"), controller),
+        (row("librdkafka after `kill -9` of a leader"), kill_one(tools, nodes, folder, &CASES[0])?),
+    ])
+}
+
+/// Freezes the leader of a new topic until all records are acknowledged, and waits until it is in sync again.
+fn freeze_one(nodes: &Nodes, folder: &Path, topic: &str, victim: usize) -> Result<f64> {
+    let replicas = format!("{victim}:{}:{}", victim % 3 + 1, (victim + 1) % 3 + 1);
+    tool(nodes, "kafka-topics", &["--create", "--topic", topic, "--replica-assignment", &replicas])?;
+    let count = RECORDS_PER_SECOND * (BEFORE_KILL.as_secs() + 1);
+    let mut command = process::command(broker::binary());
+    command.args(["perf", "produce", topic, "-b", &nodes.bootstrap(), "-o", "json"]);
+    command.args(["--records", &count.to_string(), "--rate", &RECORDS_PER_SECOND.to_string()]);
+    let mut writing = Process::start("producer", &mut command, &folder.join("producer.log"))?;
+    thread::sleep(BEFORE_KILL);
+    nodes.order(&format!("freeze {victim}"))?;
+    let status = writing.wait(RUN_TIMEOUT);
+    nodes.order(&format!("thaw {victim}"))?;
+    ensure!(status?.success(), "not all was delivered: {}", writing.errors());
+    process::until("replicas in sync behind a new leader", RUN_TIMEOUT, || {
+        thread::sleep(Duration::from_millis(500));
+        let described = tool(nodes, "kafka-topics", &["--describe", "--topic", topic]).unwrap_or_default();
+        Ok(last_number(&described, r"Leader: (\d+).*Isr: \d,\d,\d").ok().filter(|leader| *leader != victim))
+    })?;
+    let result: serde_json::Value = serde_json::from_str(&writing.output())?;
+    Ok(result["latency_ms"]["max"].as_f64().context("the producer has recorded no latencies")? / 1e3)
+}
+
+fn leading_controller(nodes: &Nodes) -> Result<usize> {
+    last_number(&tool(nodes, "kafka-metadata-quorum", &["describe", "--status"])?, r"LeaderId:\s*(\d+)")
 }
 
 fn kill_one(tools: &Tools, nodes: &Nodes, folder: &Path, case: &Case) -> Result<f64> {
     let partitions = case.partitions.to_string();
     tool(nodes, "kafka-topics", &["--create", "--topic", TOPIC, "--partitions", &partitions])?;
-    let quorum = tool(nodes, "kafka-metadata-quorum", &["describe", "--status"])?;
-    let controller = last_number(&quorum, r"LeaderId:\s*(\d+)")?;
+    let controller = leading_controller(nodes)?;
     let victim = if case.kills_leading_controller { controller } else { controller % 3 + 1 };
     let partition = settled_partition(tools, nodes, victim)?;
 

@@ -37,7 +37,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
     let tools = provision::provision(&[Need::Databases])?;
     broker::build()?;
     let folder = tools.run_folder("bench-jdbc");
-    let settings = [("mainstem.durability", "os"), FAST_FILE_DELETION];
+    let settings = [FAST_FILE_DELETION];
     let broker = Broker::start(&tools, Kind::Mainstem, &folder.join("broker"), &settings)?;
     let settings = [
         ("group.id", "jdbc"),

@@ -1,7 +1,10 @@
 //! The broker's headline rows: Mainstem beside Apache Kafka, with a plain copy as the limit.
 //!
-//! Both run at the same time, with the same settings, and take turns: each round the other one goes first. The first round of each row
+//! Both run at the same time, with their default settings, and take turns: each round the other one goes first. The first round of each row
 //! does not count, and the JVM repeats it [until it is warm](warm_up). Every measurement checks that all its records have arrived. Processor time is that of the brokers alone.
+//!
+//! By default, a single node of Mainstem flushes before it acknowledges, and Apache Kafka does not. So that both give the same guarantee,
+//! a flushed row changes the setting of Kafka's topic, and the others that of Mainstem's.
 //!
 //! Not here: assertions about speed. A row that falls short is for a person to look at.
 
@@ -15,7 +18,7 @@ mod throughput;
 mod warm_up;
 
 use super::{
-    Durability, RUN_TIMEOUT, processor_seconds, resident,
+    FAST_FILE_DELETION, RUN_TIMEOUT, jit, processor_seconds, resident,
     results::{Part, Results, Row, Side, in_turns},
 };
 use crate::interop::{
@@ -32,6 +35,8 @@ use std::{
 };
 
 const GROUPS: [&str; 5] = ["requests", "throughput", "latency", "partitions", "cluster"];
+/// The records of a topic with this in its name are on the disk when they are acknowledged.
+const FLUSHED: &str = ".flushed";
 
 #[derive(Debug)]
 pub(super) struct Options {
@@ -135,12 +140,24 @@ impl Server {
 
     /// Creates a topic, and writes one record to each partition. Returns the address of each one's leader.
     fn create(&self, topic: &str, partitions: u32) -> Result<Vec<String>> {
-        self.tool("kafka-topics", &["--create", "--topic", topic, "--partitions", &partitions.to_string()])?;
+        let count = partitions.to_string();
+        let mut arguments = vec!["--create", "--topic", topic, "--partitions", &count];
+        match (self.kind, topic.contains(FLUSHED)) {
+            (Kind::Kafka, true) => arguments.extend(["--config", "flush.messages=1"]),
+            (Kind::Mainstem, false) if self.pids.len() == 1 => {
+                arguments.extend(["--config", "mainstem.durability=os"])
+            }
+            _ => {}
+        }
+        self.tool("kafka-topics", &arguments)?;
         thin::write_to_each(&self.addresses, topic, partitions)
     }
 
-    /// Has records acknowledged only once the disk has them. Both brokers do that with this setting.
+    /// Has records acknowledged only once the disk has them. A single node of Mainstem does that by default.
     fn flush_each(&self, topic: &str) -> Result<()> {
+        if self.kind == Kind::Mainstem {
+            return Ok(());
+        }
         self.tool("kafka-configs", &["--alter", "--topic", topic, "--add-config", "flush.messages=1"])
             .map(drop)
     }
@@ -166,8 +183,6 @@ struct Bench<'a> {
     options: &'a Options,
     folder: PathBuf,
     results: Results,
-    /// Rows whose warm-up has run out of time.
-    cold_rows: Vec<String>,
 }
 
 impl Bench<'_> {
@@ -192,22 +207,26 @@ impl Bench<'_> {
                     measure(server, round)
                         .with_context(|| format!("{}: {}", server.kind.name(), rows[0].name))
                 };
-                let values = measure(round)?;
+                let (values, jit_share) = jit::share_during(&server.pids, || measure(round))?;
                 if round == 0 {
-                    self.warm_up(server, &rows[0].name, |number| measure(runs + 1 + number).map(drop))?;
+                    warm_up::repeat(server, self.options.warm_up, |number| {
+                        measure(runs + 1 + number).map(drop)
+                    })?;
                     continue;
                 }
-                rows.iter().zip(values).for_each(|(row, value)| self.add(row, server.kind, value));
+                for (row, value) in rows.iter().zip(values) {
+                    self.add(row, server.kind, value);
+                    self.add_jit_share(row, server.kind, jit_share);
+                }
             }
         }
-        Ok(())
+        self.results.save()
     }
 
-    fn warm_up(&mut self, server: &Server, row: &str, round: impl FnMut(u32) -> Result<()>) -> Result<()> {
-        if !warm_up::repeat(server, self.options.warm_up, round)? {
-            self.cold_rows.push(row.to_owned());
+    fn add_jit_share(&mut self, row: &Row, kind: Kind, share: f64) {
+        if kind == Kind::Kafka {
+            self.results.add_jit_share(row, share);
         }
-        Ok(())
     }
 }
 
@@ -217,22 +236,16 @@ pub(super) fn run(options: &Options) -> Result<()> {
     let results =
         Results::new(Part { name: "broker", peer: &format!("Apache Kafka {KAFKA}"), limit: "plain copy" });
     let folder = tools.run_folder("bench-broker");
-    let mut bench = Bench { tools: &tools, options, folder, results, cold_rows: Vec::new() };
+    let mut bench = Bench { tools: &tools, options, folder, results };
     let begun = Instant::now();
-    let mut measured = Ok(());
     if options.groups.iter().any(|group| group != "cluster") {
-        measured = one_node(&mut bench);
+        one_node(&mut bench)?;
     }
-    if measured.is_ok() && options.wants("cluster") {
-        measured = cluster::run(&mut bench);
+    if options.wants("cluster") {
+        cluster::run(&mut bench)?;
     }
-    // Also after a failure, which leaves the brokers' logs.
     bench.results.finish()?;
-    for row in &bench.cold_rows {
-        println!("The JVM was still compiling in `{row}`, so that row favours Mainstem. Raise --warm-up.");
-    }
     println!("It took {} s.", begun.elapsed().as_secs());
-    measured?;
     Ok(fs::remove_dir_all(&bench.folder)?)
 }
 
@@ -240,13 +253,13 @@ fn one_node(bench: &mut Bench<'_>) -> Result<()> {
     let options = bench.options;
     let mut brokers = Vec::new();
     for &kind in &options.kinds {
-        let (broker, ready_ms) = super::start_in(bench.tools, kind, &bench.folder, Durability::Os)?;
-        bench.add(&Row::cost("start, up to the first acknowledged record", "ms"), kind, ready_ms);
+        let (broker, ready_ms) = super::start_in(bench.tools, kind, &bench.folder, &[FAST_FILE_DELETION])?;
+        if options.wants("requests") {
+            bench.add(&Row::cost("start, up to the first acknowledged record", "ms"), kind, ready_ms);
+            thread::sleep(options.time);
+            bench.add(&Row::cost("memory when idle", "MiB"), kind, resident(broker.pid())?);
+        }
         brokers.push(broker);
-    }
-    thread::sleep(options.time);
-    for broker in &brokers {
-        bench.add(&Row::cost("memory when idle", "MiB"), broker.kind, resident(broker.pid())?);
     }
     let servers: Vec<Server> = brokers.iter().map(Server::of).collect();
     for server in &servers {

@@ -1,15 +1,16 @@
-//! Makes tables and a chart from the [results](super::results) of the last runs.
-//!
-//! With `--docs` they replace the marked part of `docs/performance.md`, and the values are kept beside that page.
+//! Makes one table and a chart from [results](super::results).
 
-use super::results::{self, Measured, Results, Side};
+use super::{
+    jit,
+    results::{Measured, Results, Side},
+};
 use crate::workspace;
-use anyhow::{Context, Result, bail, ensure};
-use serde_json::Value;
-use std::{collections::BTreeSet, fs};
+use anyhow::{Context, Result};
+use serde_json::{Value, json};
+use std::{fs, path::Path};
 
-const BEGIN: &str = "<!-- begin: cargo xtask bench report --docs -->";
-const END: &str = "<!-- end: cargo xtask bench report --docs -->";
+const BEGIN: &str = "<!-- begin: cargo xtask bench all --docs -->";
+const END: &str = "<!-- end: cargo xtask bench all --docs -->";
 const CHART: &str = "performance.svg";
 
 // The chart, in pixels. Its axis is logarithmic, and a bar starts where both are equal.
@@ -20,36 +21,26 @@ const EQUAL_AT: f64 = 620.0;
 const DOUBLING: f64 = 40.0;
 const TICKS: [f64; 5] = [0.25, 1.0, 4.0, 16.0, 64.0];
 
-pub(super) fn run(arguments: &[String]) -> Result<()> {
-    let for_docs = match arguments {
-        [] => false,
-        [flag] if flag == "--docs" => true,
-        _ => bail!("no option `{}`; there is `--docs`", arguments.join(" ")),
-    };
-    let parts = read_parts()?;
-    let tables: Vec<String> = parts.iter().map(table).collect();
-    let tables = tables.join("\n");
-    let folder = if for_docs { workspace::root().join("docs") } else { results::folder() };
-    let with_peers: Vec<Results> = parts.iter().filter(|part| !part.peer.is_empty()).cloned().collect();
-    fs::write(folder.join(CHART), chart(&with_peers))?;
-    if for_docs {
-        let values: Value = parts.iter().map(Results::to_json).collect();
-        fs::write(folder.join("performance.json"), format!("{values:#}\n"))?;
-        let path = folder.join("performance.md");
-        let section =
-            format!("![How many times better Mainstem is than its peers, row by row]({CHART})\n\n{tables}");
-        fs::write(&path, replace_marked(&fs::read_to_string(&path)?, &section)?)?;
-    }
-    println!("{tables}\nThe chart is {}.", folder.join(CHART).display());
-    Ok(())
+/// Replaces the marked part of `docs/performance.md`, and the chart and the values beside that page.
+pub(super) fn write_docs(parts: &[Results], setup: &str) -> Result<()> {
+    let folder = workspace::root().join("docs");
+    let section = format!(
+        "`cargo xtask bench all` measured these rows {setup}.\n\n{}\n\
+         ![How many times better Mainstem is than its peers, row by row]({CHART})\n",
+        table(parts)
+    );
+    let path = folder.join("performance.md");
+    fs::write(&path, replace_marked(&fs::read_to_string(&path)?, &section)?)?;
+    let values: Value = parts.iter().map(Results::to_json).collect();
+    fs::write(
+        folder.join("performance.json"),
+        format!("{:#}\n", json!({ "setup": setup, "parts": values })),
+    )?;
+    write_chart(parts, &folder)
 }
 
-fn read_parts() -> Result<Vec<Results>> {
-    let files = fs::read_dir(results::folder()).into_iter().flatten().flatten().map(|entry| entry.path());
-    let mut paths: Vec<_> = files.filter(|path| path.extension().is_some_and(|end| end == "json")).collect();
-    ensure!(!paths.is_empty(), "nothing was measured yet; run `cargo xtask bench broker` first");
-    paths.sort();
-    paths.iter().map(|path| Results::read(path)).collect()
+pub(super) fn write_chart(parts: &[Results], folder: &Path) -> Result<()> {
+    Ok(fs::write(folder.join(CHART), chart(parts))?)
 }
 
 fn replace_marked(page: &str, section: &str) -> Result<String> {
@@ -59,20 +50,26 @@ fn replace_marked(page: &str, section: &str) -> Result<String> {
     Ok(format!("{before}{BEGIN}\n\n{section}\n{END}{after}"))
 }
 
-/// The medians of one part, in Markdown.
-pub(super) fn table(results: &Results) -> String {
-    let Results { part, peer, limit, setup, rows } = results;
-    let mut table = format!(
-        "| {part} | unit | Mainstem | {peer} | times better | limit: {limit} |\n|---|---|---:|---:|---:|---:|\n"
-    );
-    for measured in rows {
-        let [ours, peer, limit] = [Side::Mainstem, Side::Peer, Side::Limit].map(|side| measured.median(side));
-        let cells =
-            [ours, peer, measured.advantage(), limit].map(|value| value.map(number).unwrap_or_default());
-        table += &format!("| {} | {} | {} |\n", measured.row.name, measured.row.unit, cells.join(" | "));
+/// The medians in Markdown. Each part begins with a line that names its peer and its limit.
+pub(super) fn table(parts: &[Results]) -> String {
+    let mut table = "| row | unit | Mainstem | peer | times better | limit | peer's JIT |\n|---|---|---:|---:|---:|---:|---:|\n".to_owned();
+    for Results { part, peer, limit, rows, .. } in parts {
+        let [peer, limit] = [(peer, Side::Peer), (limit, Side::Limit)].map(|(name, side)| {
+            let has_values = rows.iter().any(|measured| measured.median(side).is_some());
+            if has_values { format!("**{name}**") } else { String::new() }
+        });
+        table += &format!("| **{part}** |  |  | {peer} |  | {limit} |  |\n");
+        table.extend(rows.iter().map(line));
     }
-    let commands: BTreeSet<String> = rows.iter().map(|measured| format!("`{}`", measured.command)).collect();
-    format!("{table}\nMeasured by {} at {setup}\n", Vec::from_iter(commands).join(", "))
+    table
+}
+
+fn line(measured: &Measured) -> String {
+    let [ours, peer, limit] = [Side::Mainstem, Side::Peer, Side::Limit].map(|side| measured.median(side));
+    let cells = [ours, peer, measured.advantage(), limit].map(|value| value.map(number).unwrap_or_default());
+    let jit = measured.jit_share().filter(|share| *share > jit::WARM_SHARE);
+    let jit = jit.map(|share| format!("{:.0} %", 100.0 * share)).unwrap_or_default();
+    format!("| {} | {} | {} | {jit} |\n", measured.row.name, measured.row.unit, cells.join(" | "))
 }
 
 /// With no more digits than a measurement has, and commas between thousands.
@@ -95,7 +92,7 @@ pub(super) fn whole_number(number: u64) -> String {
 /// One bar for each row that has a peer.
 fn chart(parts: &[Results]) -> String {
     let (mut shapes, mut y) = (String::new(), LINE);
-    for part in parts {
+    for part in parts.iter().filter(|part| part.rows.iter().any(|row| row.advantage().is_some())) {
         y += 1.5 * LINE;
         let title = escape(&format!("{}: times better than {}", part.part, part.peer));
         shapes +=
@@ -144,7 +141,8 @@ fn escape(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{results::Row, *};
+    use super::*;
+    use crate::bench::results::Row;
 
     #[test]
     fn numbers_are_short() {
@@ -157,8 +155,10 @@ mod tests {
         let mut results = Results::default();
         results.add(&Row::cost("a < b", "ms"), Side::Mainstem, 4.0);
         results.add(&Row::cost("a < b", "ms"), Side::Peer, 2.0);
-        assert!(table(&results).contains("| a < b | ms | 4.00 | 2.00 | 0.50 |  |\n"));
-        let chart = chart(&[results]);
+        results.add_jit_share(&Row::cost("a < b", "ms"), 0.25);
+        let parts = [results];
+        assert!(table(&parts).contains("| a < b | ms | 4.00 | 2.00 | 0.50 |  | 25 % |\n"));
+        let chart = chart(&parts);
         assert!(
             chart.contains("a &lt; b (ms)") && chart.contains("<rect x='580' y='59' width='40'"),
             "{chart}"

@@ -1,18 +1,18 @@
 //! The rows that a benchmark has measured, and the file that keeps them.
 //!
-//! Each part of the product has one file of JSON, with every value of each row's last run. A run keeps the other rows if they are of the
-//! same commit and machine, so groups of rows can be measured one after the other. [`report`](super::report) makes the table and the
-//! chart of `docs/performance.md` from these files.
+//! A run writes one file of JSON, with the value of each round. [`all`](super::all) makes `docs/performance.md` from these files.
 
-use crate::{interop::broker, steps, workspace};
+use crate::workspace;
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 use std::{
-    fs,
+    env, fs,
     path::{Path, PathBuf},
-    process::Command,
-    thread,
+    slice,
 };
+
+/// The environment variable that names another file for the results.
+pub(super) const FILE_VARIABLE: &str = "MAINSTEM_BENCH_RESULTS";
 
 /// What is measured. A row has one unit, so a rate and its processor time are two rows.
 #[derive(Clone, Debug, PartialEq)]
@@ -50,17 +50,18 @@ const SIDES: [&str; 3] = ["mainstem", "peer", "limit"];
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Measured {
     pub(super) row: Row,
-    /// The command that has measured it.
-    pub(super) command: String,
     values: [Vec<f64>; 3],
+    jit_shares: Vec<f64>,
 }
 
 impl Measured {
     pub(super) fn median(&self, side: Side) -> Option<f64> {
-        let mut values = self.values[side as usize].clone();
-        values.sort_by(f64::total_cmp);
-        let upper = values.get(values.len() / 2)?;
-        Some(upper.midpoint(values[(values.len() - 1) / 2]))
+        median(&self.values[side as usize])
+    }
+
+    /// The share of the peer's processor time that went to the compilers of its JVM.
+    pub(super) fn jit_share(&self) -> Option<f64> {
+        median(&self.jit_shares)
     }
 
     /// How many times better Mainstem is than the peer. Below 1 it is worse.
@@ -85,51 +86,57 @@ pub(super) struct Results {
     pub(super) part: String,
     pub(super) peer: String,
     pub(super) limit: String,
-    /// The commit, the machine and the build.
-    pub(super) setup: String,
+    /// The command that has measured the rows.
+    pub(super) command: String,
     pub(super) rows: Vec<Measured>,
 }
 
 impl Results {
-    /// To be called after [`broker::build`].
     pub(super) fn new(part: Part<'_>) -> Self {
         let [name, peer, limit] = [part.name, part.peer, part.limit].map(str::to_owned);
-        Self { part: name, peer, limit, setup: setup(), rows: Vec::new() }
+        let command = format!("cargo xtask {}", Vec::from_iter(env::args().skip(1)).join(" "));
+        Self { part: name, peer, limit, command, rows: Vec::new() }
     }
 
     /// Adds the value of one round, and prints it. Rows keep the order of their first values.
     pub(super) fn add(&mut self, row: &Row, side: Side, value: f64) {
         println!("    {:<8} {}: {value:.3} {}", SIDES[side as usize], row.name, row.unit);
+        self.entry(row).values[side as usize].push(value);
+    }
+
+    /// Adds the [`Measured::jit_share`] of one round.
+    pub(super) fn add_jit_share(&mut self, row: &Row, share: f64) {
+        self.entry(row).jit_shares.push(share);
+    }
+
+    fn entry(&mut self, row: &Row) -> &mut Measured {
         let index = self.rows.iter().position(|measured| measured.row == *row).unwrap_or_else(|| {
-            let command = format!("cargo xtask {}", Vec::from_iter(std::env::args().skip(1)).join(" "));
-            self.rows.push(Measured { row: row.clone(), command, values: Default::default() });
+            self.rows.push(Measured { row: row.clone(), values: Default::default(), jit_shares: Vec::new() });
             self.rows.len() - 1
         });
-        self.rows[index].values[side as usize].push(value);
+        &mut self.rows[index]
     }
 
-    /// Prints the table, and puts the rows into the part's file.
+    /// Saves the rows, and prints their table.
     pub(super) fn finish(&self) -> Result<()> {
-        fs::create_dir_all(folder())?;
-        let path = folder().join(format!("{}.json", self.part));
-        let all = Self::read(&path).map_or_else(|_| self.clone(), |earlier| self.after(earlier));
-        fs::write(&path, format!("{:#}\n", all.to_json()))?;
-        println!("\n{}\nThe values are in {}.", super::report::table(self), path.display());
-        Ok(())
+        println!(
+            "\n{}\nThe values are in {}.",
+            super::report::table(slice::from_ref(self)),
+            self.path().display()
+        );
+        self.save()
     }
 
-    /// These rows, in the place of those that an earlier run of the same setup has.
-    fn after(&self, mut earlier: Self) -> Self {
-        if earlier.setup != self.setup {
-            return self.clone();
-        }
-        for measured in &self.rows {
-            match earlier.rows.iter_mut().find(|other| other.row == measured.row) {
-                Some(other) => other.clone_from(measured),
-                None => earlier.rows.push(measured.clone()),
-            }
-        }
-        earlier
+    /// Writes the file, so that the rows so far outlast a failure. Their work must have been checked.
+    pub(super) fn save(&self) -> Result<()> {
+        fs::create_dir_all(folder())?;
+        let new = self.path().with_extension("new");
+        fs::write(&new, format!("{:#}\n", self.to_json()))?;
+        Ok(fs::rename(new, self.path())?)
+    }
+
+    fn path(&self) -> PathBuf {
+        env::var_os(FILE_VARIABLE).map_or_else(|| folder().join(format!("{}.json", self.part)), PathBuf::from)
     }
 
     pub(super) fn read(path: &Path) -> Result<Self> {
@@ -138,17 +145,17 @@ impl Results {
     }
 
     pub(super) fn to_json(&self) -> Value {
-        let row = |Measured { row, command, values }: &Measured| {
+        let row = |Measured { row, values, jit_shares }: &Measured| {
             let better = if row.is_rate { "more" } else { "less" };
             let mut object =
-                json!({ "name": row.name, "unit": row.unit, "better": better, "command": command });
+                json!({ "name": row.name, "unit": row.unit, "better": better, "jit": jit_shares });
             for (side, values) in SIDES.iter().zip(values) {
                 object[side] = json!(values);
             }
             object
         };
         let rows: Vec<Value> = self.rows.iter().map(row).collect();
-        json!({ "part": self.part, "peer": self.peer, "limit": self.limit, "setup": self.setup, "rows": rows })
+        json!({ "part": self.part, "peer": self.peer, "limit": self.limit, "command": self.command, "rows": rows })
     }
 
     fn from_json(json: &Value) -> Result<Self> {
@@ -160,14 +167,14 @@ impl Results {
                 |side| object[side].as_array().into_iter().flatten().filter_map(Value::as_f64).collect();
             let (name, unit) = (text(object, "name")?, text(object, "unit")?);
             let row = Row { name, unit, is_rate: text(object, "better")? == "more" };
-            Ok(Measured { row, command: text(object, "command")?, values: SIDES.map(numbers) })
+            Ok(Measured { row, jit_shares: numbers("jit"), values: SIDES.map(numbers) })
         };
         let rows = json["rows"].as_array().context("`rows` is missing")?;
         Ok(Self {
             part: text(json, "part")?,
             peer: text(json, "peer")?,
             limit: text(json, "limit")?,
-            setup: text(json, "setup")?,
+            command: text(json, "command")?,
             rows: rows.iter().map(measured).collect::<Result<_>>()?,
         })
     }
@@ -183,19 +190,11 @@ pub(super) fn in_turns<T>(round: u32, contestants: &[T]) -> impl Iterator<Item =
     contestants.iter().cycle().skip(round as usize).take(contestants.len())
 }
 
-fn setup() -> String {
-    let mut git = Command::new("git");
-    git.args(["describe", "--always", "--dirty", "--exclude=*"]).current_dir(workspace::root());
-    let commit = steps::quiet(&mut git).unwrap_or_else(|_| "unknown".to_owned());
-    let processors = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
-    let model = processors.lines().find_map(|line| line.strip_prefix("model name")?.split_once(": "));
-    format!(
-        "commit `{}`, on {} cores ({}). {}",
-        commit.trim(),
-        thread::available_parallelism().map_or(0, usize::from),
-        model.map_or("unknown processor", |(_, name)| name),
-        broker::which_build(),
-    )
+fn median(values: &[f64]) -> Option<f64> {
+    let mut values = values.to_vec();
+    values.sort_by(f64::total_cmp);
+    let upper = values.get(values.len() / 2)?;
+    Some(upper.midpoint(values[(values.len() - 1) / 2]))
 }
 
 #[cfg(test)]
@@ -211,23 +210,10 @@ mod tests {
             results.add(&cost, side, value);
         }
         results.add(&Row::cost("alone", "ms"), Side::Mainstem, 1.0);
+        results.add_jit_share(&rate, 0.25);
         let advantages: Vec<_> = results.rows.iter().map(Measured::advantage).collect();
         assert_eq!(advantages, [Some(3.0), Some(1.0 / 3.0), None]);
         assert_eq!(Results::from_json(&results.to_json()).unwrap(), results);
-    }
-
-    #[test]
-    fn rows_of_another_setup_are_not_kept() {
-        let run = |setup: &str, names: &[&str], value| {
-            let mut results = Results { setup: setup.to_owned(), ..Results::default() };
-            names.iter().for_each(|name| results.add(&Row::cost(*name, "ms"), Side::Mainstem, value));
-            results
-        };
-        let values = |setup| {
-            let all = run(setup, &["b", "c"], 2.0).after(run("same", &["a", "b"], 1.0));
-            Vec::from_iter(all.rows.iter().filter_map(|row| row.median(Side::Mainstem)))
-        };
-        assert_eq!((values("same"), values("other")), (vec![1.0, 2.0, 2.0], vec![2.0, 2.0]));
     }
 
     #[test]

@@ -15,7 +15,7 @@ mod workload;
 use super::{
     RUN_TIMEOUT,
     http::Connection,
-    processor_seconds, resident,
+    jit, processor_seconds, resident,
     results::{Part, Results, Row, Side, in_turns},
     sql::{execute, peak_memory, start_server},
 };
@@ -124,7 +124,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     if folder.exists() {
         fs::remove_dir_all(&folder)?;
     }
-    let settings = [("mainstem.durability", "os"), super::FAST_FILE_DELETION];
+    let settings = [super::FAST_FILE_DELETION];
     let broker = Broker::start(&tools, Kind::Mainstem, &folder.join("broker"), &settings)?;
     let (peer, limit) = (format!("Flink {FLINK}"), format!("DuckDB {DUCKDB}"));
     let mut results = Results::new(Part { name: "sql", peer: &peer, limit: &limit });
@@ -185,22 +185,31 @@ impl Bench {
                 self.flink(query, &warm)?;
             }
             for &query in queries {
-                starts[query] = self.flink(query, &few)?;
+                starts[query] = self.flink(query, &few)?.0;
             }
         }
         for round in 0..options.runs {
             for &query in queries {
+                let row = Row::rate(self.format.row_name(QUERIES[query].name), "thousand events per CPU-s");
                 for &side in in_turns(round, &options.sides) {
                     let seconds = match side {
                         Side::Mainstem => self.mainstem(query, &input)?,
-                        Side::Peer => self.flink(query, &input)? - starts[query],
+                        Side::Peer => {
+                            let (seconds, jit_share) = self.flink(query, &input)?;
+                            results.add_jit_share(&row, jit_share);
+                            seconds - starts[query]
+                        }
+                        // DuckDB hardly varies.
+                        Side::Limit if round > 0 => continue,
                         Side::Limit => self.duckdb(query, &input)?,
                     };
-                    ensure!(seconds > 0.0, "the run was too short to be measured; raise `--events`");
-                    let row =
-                        Row::rate(self.format.row_name(QUERIES[query].name), "thousand events per CPU-s");
-                    results.add(&row, side, options.events as f64 / 1e3 / seconds);
+                    if seconds > 0.0 {
+                        results.add(&row, side, options.events as f64 / 1e3 / seconds);
+                    } else {
+                        println!("    {}: too short to be measured; raise `--events`", row.name);
+                    }
                 }
+                results.save()?;
             }
         }
         let memory = Row::cost(self.format.row_name("peak memory of these queries"), "MiB");
@@ -329,7 +338,8 @@ impl Bench {
         fs::create_dir_all(&temporary)?;
         let mut command = process::command("java");
         command.args([
-            "-Xmx1g",
+            // With less, deduplication and `OVER` spend most of their time collecting garbage.
+            "-Xmx4g",
             &format!("-Djava.io.tmpdir={temporary}"),
             "-cp",
             &sql_peers::flink_classes(&self.tools),
@@ -343,7 +353,8 @@ impl Bench {
         Ok(())
     }
 
-    fn flink(&mut self, index: usize, input: &Input) -> Result<f64> {
+    /// Also returns the share of the JVM's compilers.
+    fn flink(&mut self, index: usize, input: &Input) -> Result<(f64, f64)> {
         let (query, output, name) = (&QUERIES[index], self.new_output(), input.name);
         self.cli(&["topic", "create", &output, "--partitions", "4"])?;
         let kafka =
@@ -369,13 +380,15 @@ impl Bench {
         let mut connection = TcpStream::connect(("127.0.0.1", *port))?;
         connection.set_read_timeout(Some(RUN_TIMEOUT))?;
         connection.write_all(statements.as_bytes())?;
-        connection.shutdown(Shutdown::Write)?;
-        connection.read_to_string(&mut response)?;
+        let (_, jit_share) = jit::share_during(&[flink.pid()], || {
+            connection.shutdown(Shutdown::Write)?;
+            Ok(connection.read_to_string(&mut response)?)
+        })?;
         let seconds = processor_seconds(flink.pid())? - before;
         ensure!(response == "done", "Flink has failed: {response}\n{}", flink.errors());
         check("Flink", index, input, self.digest(query, &output)?)?;
         self.cli(&["topic", "delete", &output, "--yes"])?;
-        Ok(seconds)
+        Ok((seconds, jit_share))
     }
 
     fn duckdb(&self, index: usize, input: &Input) -> Result<f64> {

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::workspace;
 use anyhow::Result;
-use std::fs;
+use std::{fs, process::Command};
 
 /// An extension of DuckDB loads only into its own version, and only with DuckDB's signature.
 const LIBRARIES: [&str; 8] = [
@@ -20,7 +20,7 @@ const LIBRARIES: [&str; 8] = [
     "psycopg[binary]==3.3.9",
     "pytz==2026.6",
 ];
-const ICEBERG: &str = "1.12.0";
+pub(crate) const ICEBERG: &str = "1.12.0";
 
 pub(super) fn install(tools: &Tools) -> Result<()> {
     provision::python_packages(&tools.root.join("iceberg-libraries"), &LIBRARIES)?;
@@ -44,16 +44,24 @@ pub(super) fn run_long(session: &mut Session<'_>) -> Result<()> {
     check(session, "long")
 }
 
-pub(super) fn run_speed(session: &mut Session<'_>) -> Result<()> {
-    check(session, "speed")
-}
-
 fn check(session: &mut Session<'_>, set: &str) -> Result<()> {
-    let (tools, folder, scripts) =
-        (session.tools, session.folder("checks"), workspace::root().join("interop/connect"));
+    let (tools, folder) = (session.tools, session.folder("checks"));
     if folder.exists() {
         fs::remove_dir_all(&folder)?;
     }
+    let mut python = script(tools, "suite.py")?;
+    python.arg(set).arg(&folder).args(session.only);
+    let seaweedfs = tools.root.join("seaweedfs/bin/weed");
+    if seaweedfs.exists() {
+        python.env("SEAWEEDFS", seaweedfs);
+    } else if set == "long" {
+        session.skip("S3", "no micromamba to install SeaweedFS");
+    }
+    files::run_checks(session, &mut python)
+}
+
+pub(crate) fn script(tools: &Tools, name: &str) -> Result<Command> {
+    let scripts = workspace::root().join("interop/connect");
     let modules = [
         scripts.join("files"),
         tools.root.join("iceberg-libraries"),
@@ -61,7 +69,7 @@ fn check(session: &mut Session<'_>, set: &str) -> Result<()> {
         tools.python_packages(),
     ];
     let mut python = process::command("python3");
-    python.arg("-B").arg(scripts.join("iceberg/suite.py")).arg(set).arg(&folder).args(session.only);
+    python.arg("-B").arg(scripts.join("iceberg").join(name));
     python
         .env("PYTHONPATH", std::env::join_paths(modules)?)
         .env("MAINSTEM_BINARY", broker::binary())
@@ -70,11 +78,5 @@ fn check(session: &mut Session<'_>, set: &str) -> Result<()> {
         .env("NO_PROXY", "127.0.0.1")
         .env("AWS_EC2_METADATA_DISABLED", "true")
         .env_remove("SEAWEEDFS");
-    let seaweedfs = tools.root.join("seaweedfs/bin/weed");
-    if seaweedfs.exists() {
-        python.env("SEAWEEDFS", seaweedfs);
-    } else if set == "long" {
-        session.skip("S3", "no micromamba to install SeaweedFS");
-    }
-    files::run_checks(session, &mut python)
+    Ok(python)
 }

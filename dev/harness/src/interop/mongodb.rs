@@ -2,7 +2,7 @@
 
 use super::{
     broker, built, process,
-    provision::{self, Need, Tools},
+    provision::{self, Tools},
     session::Session,
 };
 use crate::workspace;
@@ -11,7 +11,7 @@ use std::{ffi::OsString, process::Command, time::Duration};
 
 const SERVER: &str = "mongodb=8.3.7";
 const PYMONGO: &str = "pymongo==4.20.0";
-const ORIGINALS: [(&str, &str, &str); 2] = [
+pub(crate) const ORIGINALS: [(&str, &str, &str); 2] = [
     ("org.mongodb.kafka", "mongo-kafka-connect", "2.0.1"),
     ("io.debezium", "debezium-connector-mongodb", "3.6.1.Final"),
 ];
@@ -54,13 +54,10 @@ pub(super) fn run_beside_originals(session: &mut Session<'_>) -> Result<()> {
     check(session, "records, documents and offsets are those of the originals", "test_originals", originals)
 }
 
-pub(crate) fn bench(arguments: &[String]) -> Result<()> {
-    let tools = provision::provision(&[Need::KafkaConnect, Need::PythonClient])?;
-    broker::build()?;
-    let mut python = python(install(&tools)?.context(NO_SERVER)?);
-    python.envs(install_originals(&tools)?).arg("bench.py").args(arguments);
-    println!("{}", process::capture(&mut python, b"", TIMEOUT)?.ok()?);
-    Ok(())
+pub(crate) fn bench_script(tools: &Tools) -> Result<Command> {
+    let mut python = python(install(tools)?.context(NO_SERVER)?);
+    python.envs(install_originals(tools)?).arg("bench.py");
+    Ok(python)
 }
 
 fn check(session: &mut Session<'_>, name: &str, tests: &str, more: Environment) -> Result<()> {

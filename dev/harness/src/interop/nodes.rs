@@ -23,6 +23,8 @@ use std::{
 };
 
 pub(crate) const COUNT: usize = 3;
+/// As a value in [`Setup::settings`], leaves a setting out, so that each broker has its own default.
+pub(crate) const DEFAULT: &str = "(default)";
 /// How long a node may take to hand its partitions over and end.
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -123,6 +125,7 @@ impl Nodes {
             let mut settings = settings(index, &addresses[index], &controllers, &folder);
             settings.insert("broker.rack", rack.to_owned());
             settings.extend(setup.settings.iter().map(|&(key, value)| (key, value.to_owned())));
+            settings.retain(|_, value| value != DEFAULT);
             let lines: String = settings.iter().map(|(key, value)| format!("{key}={value}\n")).collect();
             fs::write(folder.join("server.properties"), lines)?;
             let libraries = tools.kafka_libraries();

@@ -56,12 +56,10 @@ pub(super) fn run(bench: &mut Bench<'_>) -> Result<()> {
         bench.add(&Row::cost("3 nodes: memory after these rows", "MiB"), server.kind, memory);
     }
     for (server, nodes) in servers.iter().zip(clusters) {
-        let pause = failover::pause_after_kill(tools, &nodes, &bench.folder)?;
-        bench.add(
-            &Row::cost("3 nodes: pause of writes after `kill -9` of a leader", "s"),
-            server.kind,
-            pause,
-        );
+        for (row, pause) in failover::pauses(tools, &nodes, &bench.folder)? {
+            bench.add(&row, server.kind, pause);
+        }
+        bench.results.save()?;
     }
     Ok(())
 }

@@ -33,12 +33,12 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) fn run(bench: &mut Bench<'_>, servers: &[Server]) -> Result<()> {
     let (runs, mib) = (bench.options.runs, bench.options.mib);
-    steady(bench, (servers, runs), "", 1000)?;
+    steady(bench, (servers, runs), "unflushed ", 1000)?;
     for server in servers {
         throughput::fill(bench.tools, server, (COLD_TOPIC, 1), throughput::BATCHES[0].1, mib)?;
     }
     let [rate, cost] = throughput::rows("catch up from the disk");
-    let rows = [rate, cost, Row::cost("end to end at 1,000/s meanwhile, p99", "ms")];
+    let rows = [rate, cost, Row::cost("unflushed end to end at 1,000/s meanwhile, p99", "ms")];
     bench.rounds((servers, runs), &rows, |server, _| {
         let (mut total, mut meanwhile) = (Cost { seconds: 0.0, processor_seconds: 0.0 }, Vec::new());
         for _ in 0..COLD_PASSES {

@@ -5,7 +5,10 @@ use super::{
     requests::{self, CONNECTIONS, Producer},
     thin::{self, Connection},
 };
-use crate::{bench::results::Row, interop::broker::Broker};
+use crate::{
+    bench::{jit, results::Row},
+    interop::broker::Broker,
+};
 use anyhow::{Result, ensure};
 use std::{fs, time::Instant};
 
@@ -34,11 +37,14 @@ pub(super) fn run(bench: &mut Bench<'_>, mut broker: Broker) -> Result<()> {
     let mut clients: Vec<_> =
         (0..connections).map(|first| Producer::new(partitions().skip(first).step_by(connections))).collect();
     let (mut warm_up, _) = requests::drive(&server, &mut clients, time)?;
-    bench.warm_up(&server, &name("single records"), |_| {
+    super::warm_up::repeat(&server, bench.options.warm_up, |_| {
         requests::drive(&server, &mut clients, time).map(|(count, _)| warm_up += count)
     })?;
-    let (written, values) = requests::drive(&server, &mut clients, time)?;
-    add(bench, "single records", "CPU-µs", values[1]);
+    let ((written, values), jit_share) =
+        jit::share_during(&server.pids, || requests::drive(&server, &mut clients, time))?;
+    let row = Row::cost(name("unflushed single records"), "CPU-µs");
+    bench.add(&row, server.kind, values[1]);
+    bench.add_jit_share(&row, server.kind, jit_share);
 
     let begun = Instant::now();
     broker.stop()?;

@@ -36,9 +36,8 @@ pub(super) fn run(bench: &mut Bench<'_>, servers: &[Server]) -> Result<()> {
     for server in servers {
         server.create(TOPIC, CONNECTIONS)?;
         server.create(FLUSHED_TOPIC, CONNECTIONS)?;
-        server.flush_each(FLUSHED_TOPIC)?;
     }
-    let name = "single records, 64 partitions";
+    let name = "unflushed single records, 64 partitions";
     bench.rounds(turns, &[Row::rate(name, "1/s"), Row::cost(name, "CPU-µs")], |server, round| {
         single_records(server, (TOPIC, CONNECTIONS), time(server, round))
     })?;

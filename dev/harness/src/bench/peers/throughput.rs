@@ -1,6 +1,6 @@
 //! Records of 1 KiB to one partition and back with librdkafka, and once more with a reader that is not the bottleneck.
 
-use super::{Bench, Cost, Server, plain_copy, thin::Connection};
+use super::{Bench, Cost, FLUSHED, Server, plain_copy, thin::Connection};
 use crate::{
     bench::{
         RECORD, RUN_TIMEOUT, client_of,
@@ -24,7 +24,7 @@ pub(super) fn rows(name: &str) -> [Row; 2] {
 pub(super) fn run(bench: &mut Bench<'_>, servers: &[Server]) -> Result<()> {
     let (tools, runs, mib) = (bench.tools, bench.options.runs, bench.options.mib);
     for (batches, batch_bytes) in BATCHES {
-        let rows = ["produce", "consume", "catch up from the page cache"]
+        let rows = ["unflushed produce", "consume", "catch up from the page cache"]
             .map(|work| rows(&format!("{work}, {batches}")));
         bench.rounds((servers, runs), rows.as_flattened(), |server, round| {
             let topic = format!("throughput.{batch_bytes}.{round}");
@@ -45,7 +45,13 @@ pub(super) fn run(bench: &mut Bench<'_>, servers: &[Server]) -> Result<()> {
             }
         }
     }
-    Ok(())
+    let (batches, batch_bytes) = BATCHES[0];
+    bench.rounds((servers, runs), &rows(&format!("flushed produce, {batches}")), |server, round| {
+        let topic = format!("throughput{FLUSHED}.{round}");
+        let produced = fill(tools, server, (&topic, 1), batch_bytes, mib)?;
+        server.delete(&topic)?;
+        Ok(produced.of_mib(mib).into())
+    })
 }
 
 /// The records of so many MiB.

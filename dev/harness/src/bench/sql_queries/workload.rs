@@ -264,9 +264,13 @@ fn with_key(hex: &str, json: &str) -> String {
 impl Query {
     /// Sums up lines of JSON. A line may begin with a key in hex and a blank. In a table, a later row replaces that of the same key.
     pub(super) fn digest(&self, lines: &str) -> Digest {
-        let names = if self.is_table { ["\"N\":", "\"n\":"] } else { ["\"PRICE\":", "\"price\":"] };
+        let names = if self.is_table { ["\"N\"", "\"n\""] } else { ["\"PRICE\"", "\"price\""] };
         let value = |json: &str| {
-            let (_, rest) = names.iter().find_map(|name| json.split_once(name))?;
+            // In a debug build, a search for a character is much faster than one for a text.
+            let rest = json
+                .split(':')
+                .skip_while(|part| !part.ends_with(names[0]) && !part.ends_with(names[1]))
+                .nth(1)?;
             rest.split([',', '}']).next()?.trim_matches('"').parse().ok()
         };
         let (mut digest, mut table) = (Digest::default(), HashMap::new());
