@@ -5,6 +5,7 @@
 //! - Opening a connection and fetching metadata continue in their own tasks if the caller gives up. The next call
 //!   finds the result.
 //! - Requests that any broker can answer all go to one broker, until [`StalenessCheck`] suggests another one.
+//! - A connection to a silent broker is given up when [`SilenceDetector`] finds that the broker has left the cluster.
 //! - All metadata is dropped, and the bootstrap addresses are used again, if no known broker can be reached, if a
 //!   broker asks for it, or if there was no metadata for a long time (KIP-899, KIP-1102).
 mod into_config;
@@ -20,6 +21,7 @@ use crate::{
     future::{BoxFuture, boxed},
     metadata::{self, LeaderHint, Partition, TopicAnswer},
     retry::{Retry, run_in_background, within},
+    silence::{Peer, SilenceDetector},
     staleness::StalenessCheck,
 };
 use base::{ColdSort, CollectOrdered, NodeId};
@@ -54,10 +56,12 @@ struct Inner {
 }
 
 /// The connection for requests that any broker can answer.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct AnyBroker {
     slot: Arc<tokio::sync::Mutex<Slot>>,
     staleness: Mutex<StalenessCheck>,
+    /// Its connections belong to the same runtime as that of `slot`.
+    silence: Arc<SilenceDetector>,
 }
 
 /// The state of a connection: open, or failed.
@@ -90,7 +94,7 @@ impl Slot {
     }
 
     fn open(&self) -> Option<Connection> {
-        self.connection.clone().filter(Connection::is_open)
+        self.connection.clone().filter(Connection::is_usable)
     }
 }
 
@@ -156,11 +160,18 @@ impl Cluster {
 
     fn connect_with(config: Config) -> BoxFuture<'static, Result<Self, Error>> {
         Box::pin(async move {
+            let dialer = Arc::new(Dialer::new(config)?);
+            let metadata: Arc<RwLock<Arc<Metadata>>> = Arc::default();
+            let any_broker = || {
+                let silence = Arc::new(SilenceDetector::new(dialer.clone(), metadata.clone()));
+                Arc::new(AnyBroker { slot: Arc::default(), staleness: Mutex::default(), silence })
+            };
+            let (any, any_for_members) = (any_broker(), any_broker());
             let cluster = Self(Arc::new(Inner {
-                dialer: Arc::new(Dialer::new(config)?),
-                metadata: Arc::default(),
-                any: Arc::default(),
-                any_for_members: Arc::default(),
+                dialer,
+                metadata,
+                any,
+                any_for_members,
                 nodes: Mutex::default(),
                 outage: Arc::default(),
                 lookups: Arc::default(),
@@ -242,6 +253,7 @@ impl Cluster {
             others.retain(|address| address.to_string() != **connection.address());
             let is_left = !others.is_empty() && self.staleness().is_due(Instant::now());
             if is_left && let Some(next) = self.another(others).await {
+                let next = next.with_peer(Peer::new(&self.0.any.silence, None));
                 slot.connected(next.clone());
                 return Ok(next);
             }
@@ -252,6 +264,7 @@ impl Cluster {
         }
         match self.dial_any(&addresses).await {
             Ok(connection) => {
+                let connection = connection.with_peer(Peer::new(&self.0.any.silence, None));
                 self.staleness().rest(Instant::now() + config.reconnect_backoff.max.min(FOREVER));
                 slot.connected(connection.clone());
                 Ok(connection)
@@ -359,8 +372,15 @@ impl Cluster {
         if let Some(error) = slot.resting(tried, Instant::now()) {
             return Err(error);
         }
-        match self.0.dialer.open(address).await {
+        let peer = Peer::new(&self.0.any.silence, Some(id));
+        let opened = tokio::select! {
+            biased;
+            opened = self.0.dialer.open(address) => opened,
+            () = peer.until_gone(Duration::ZERO) => Err(Error::Disconnected { address: address.to_string().into() }),
+        };
+        match opened {
             Ok(connection) => {
+                let connection = connection.with_peer(peer);
                 slot.connected(connection.clone());
                 Ok(connection)
             }
@@ -478,8 +498,10 @@ impl Cluster {
         requested: Arc<OnceLock<(Arc<str>, ApiKey)>>,
     ) -> Result<Vec<TopicAnswer>, Error> {
         let requests_topics = request.topics.as_ref().is_none_or(|topics| !topics.is_empty());
+        let mut used = None;
         let result = async {
             let connection = self.any().await?;
+            used = Some(connection.clone());
             // Controllers know no topics. If topics are needed, the request below fails with an error that says so.
             if self.config().controllers && !requests_topics {
                 let _ = requested.set((connection.address().clone(), ApiKey::DescribeCluster));
@@ -515,6 +537,8 @@ impl Cluster {
         let max_age = self.config().metadata_max_age.min(FOREVER);
         self.staleness().on_response(Instant::now(), next != **metadata, max_age);
         *metadata = Arc::new(next);
+        drop(metadata);
+        used.iter().for_each(Connection::identify_peer);
         Ok(responses)
     }
 

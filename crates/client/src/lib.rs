@@ -57,6 +57,7 @@ pub mod producer;
 pub mod properties;
 mod retry;
 pub mod share;
+mod silence;
 mod staleness;
 
 pub use self::config::{Config, Recovery};

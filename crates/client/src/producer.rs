@@ -644,7 +644,12 @@ impl Sender {
             if acks == Acks::None {
                 return connection.send_without_response(&request, version).map(SentRequest::WithoutResponse);
             }
-            connection.send(&request, version).map(SentRequest::Pending)
+            let mut pending = connection.send(&request, version)?;
+            // Without idempotence, giving a request up early could write its records twice.
+            if self.shared.config.idempotent {
+                pending = pending.expected_after(Duration::ZERO);
+            }
+            Ok(SentRequest::Pending(pending))
         });
         let sent_at = Instant::now();
         let flight = self.shared.config.idempotent.then(|| {

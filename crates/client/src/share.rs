@@ -576,9 +576,12 @@ impl ShareConsumer {
 
     fn fetch(&mut self, node: NodeId, fetch: &session::Fetch, acks: Acks) {
         let request = requests::fetch_request(&self.config, &self.member_id, fetch, &acks);
-        let cluster = self.cluster.clone();
+        let (cluster, max_wait) = (self.cluster.clone(), self.config.max_wait);
         self.spawn(node, acks, async move {
-            requests::read_fetch(cluster.node(node).await?.request(&request).await?)
+            let connection = cluster.node(node).await?;
+            let version = connection.version_of::<protocol::ShareFetchRequest>(i16::MAX)?;
+            let pending = connection.send(&request, version)?;
+            requests::read_fetch(pending.expected_after(max_wait).response().await?)
         });
     }
 

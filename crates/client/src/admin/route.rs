@@ -8,6 +8,7 @@ use super::{
 use crate::{
     Connection, Error, OnUnknownTopic, TopicPartition,
     cluster::no_known_brokers,
+    connection::PendingFrame,
     future::BoxFuture,
     retry::{Retry, within},
 };
@@ -22,7 +23,7 @@ use std::{
     sync::{Arc, atomic::Ordering},
     task::Poll,
 };
-use transport::{PendingFrame, ResponseFrame};
+use transport::ResponseFrame;
 
 /// The items of a call, with their target, and the form of its requests.
 pub(super) struct Call<K> {
@@ -267,7 +268,7 @@ impl Admin {
                     pending.limit_timeout(retry.remaining());
                     let frame = pending.frame().await;
                     self.lost_responses.fetch_add(frame.is_err().into(), Ordering::Relaxed);
-                    frame.map_err(Error::from)
+                    frame
                 }
                 Err(error) => Err(error),
             };

@@ -45,7 +45,10 @@ pub(super) async fn fetch(
     let mut may_repeat = true;
     loop {
         let request = request(config, version, &session.fetch(targets, version > LAST_WITH_NAMES));
-        let response = connection.request_in(&request, version).await;
+        let response = match connection.send(&request, version) {
+            Ok(pending) => pending.expected_after(config.max_wait).response().await,
+            Err(error) => Err(error),
+        };
         let response = response.inspect_err(|_| session.begin_anew())?;
         let code = ErrorCode(response.error_code);
         if code == ErrorCode::NONE {
