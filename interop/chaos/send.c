@@ -1,4 +1,4 @@
-/* send BROKERS TOPIC PARTITIONS PRODUCER FILE SECONDS: librdkafka's idempotent producer does what `load send` does (see
+/* send BROKERS TOPIC PARTITIONS PRODUCER FILE SECONDS [KEY=VALUE...]: librdkafka's idempotent producer does what `load send` does (see
  * dev/history/examples/load), and writes the same lines. */
 #include <inttypes.h>
 #include <signal.h>
@@ -56,8 +56,8 @@ static void set(rd_kafka_conf_t *settings, const char *key, const char *value) {
 }
 
 int main(int count, char **arguments) {
-    if (count != 7) {
-        fprintf(stderr, "usage: send BROKERS TOPIC PARTITIONS PRODUCER FILE SECONDS\n");
+    if (count < 7) {
+        fprintf(stderr, "usage: send BROKERS TOPIC PARTITIONS PRODUCER FILE SECONDS [KEY=VALUE...]\n");
         return 1;
     }
     int partitions = atoi(arguments[3]);
@@ -76,12 +76,11 @@ int main(int count, char **arguments) {
     set(settings, "enable.idempotence", "true");
     set(settings, "acks", "all");
     set(settings, "linger.ms", "5");
-    set(settings, "request.timeout.ms", "5000");
-    set(settings, "socket.timeout.ms", "5000");
-    set(settings, "message.timeout.ms", "120000");
-    set(settings, "socket.connection.setup.timeout.ms", "2000");
-    set(settings, "reconnect.backoff.max.ms", "1000");
     set(settings, "log_level", "3");
+    for (int nth = 7; nth < count; nth++) {
+        char *key = strsep(&arguments[nth], "=");
+        set(settings, key, arguments[nth]);
+    }
     rd_kafka_conf_set_dr_msg_cb(settings, delivered);
     rd_kafka_t *kafka = rd_kafka_new(RD_KAFKA_PRODUCER, settings, why, sizeof why);
     if (!kafka) {

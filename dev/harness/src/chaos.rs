@@ -17,9 +17,12 @@ mod isolation;
 mod layout;
 mod load;
 mod network;
+mod progress;
 mod random;
 mod results;
 mod rows;
+mod silence;
+mod stalls;
 
 use crate::{
     interop::{
@@ -29,8 +32,8 @@ use crate::{
     steps, workspace,
 };
 use anyhow::{Context, Result, bail, ensure};
-use cluster::Cluster;
 pub(crate) use cluster::Programs;
+use cluster::{Cluster, SHORT_TIMEOUTS, Setup};
 pub(crate) use isolation::obstacle;
 use layout::Layout;
 use load::Load;
@@ -52,7 +55,7 @@ const RESULTS: &str = "interop/chaos/results.txt";
 /// What a round found is on the line of its output that begins so.
 const FOUND: &str = "found ";
 const ROUND_TIMEOUT: Duration = Duration::from_secs(3600);
-const DISKS: &str = "size=2500M";
+const DISKS: &str = "size=6G";
 const SESSION_TIMEOUT: Duration = Duration::from_secs(3);
 /// After a longer time without an answer, the logs of a round are kept: the session timeout of a broker and 3 seconds.
 const LONG_PAUSE_MS: u64 = 6000;
@@ -176,14 +179,42 @@ pub(crate) fn check(programs: &Programs, row: &str, episodes: u64) -> Result<()>
     Ok(())
 }
 
+/// Runs the suite `silence`.
+pub(crate) fn check_silence(tools: &Tools) -> Result<()> {
+    check_suite(&prepare(tools, broker::binary())?, "silence")
+}
+
+/// Runs the suite `stalls`. Its clients are commands of the binary.
+pub(crate) fn check_stalls(_: &Tools) -> Result<()> {
+    let tools = tools_folder()?;
+    compile(&tools, "stalled_disk.so", "stalled_disk.c", &["-shared", "-fPIC", "-ldl"])?;
+    check_suite(
+        &Programs { mainstem: broker::binary(), released: None, load: PathBuf::new(), tools },
+        "stalls",
+    )
+}
+
+/// Runs a suite as a round that prints its progress.
+fn check_suite(programs: &Programs, name: &str) -> Result<()> {
+    let run = std::process::id().into();
+    let (status, folder) = (round_command(programs, name, 1, run)?.status()?, folder_of(name, run));
+    ensure!(status.success(), "see above; logs are in {}", folder.display());
+    Ok(fs::remove_dir_all(folder)?)
+}
+
+fn tools_folder() -> Result<PathBuf> {
+    let folder = workspace::target().join("chaos/tools");
+    fs::create_dir_all(&folder)?;
+    Ok(folder)
+}
+
 /// Compiles what a round needs beside the program under test.
 pub(crate) fn prepare(tools: &Tools, mainstem: PathBuf) -> Result<Programs> {
     let load = match std::env::var_os("MAINSTEM_LOAD") {
         Some(named) => PathBuf::from(named),
         None => crate::interop::built::program("load")?,
     };
-    let folder = workspace::target().join("chaos/tools");
-    fs::create_dir_all(&folder)?;
+    let folder = tools_folder()?;
     let librdkafka = tools.librdkafka().join("src").display().to_string();
     let (include, library, path) =
         (format!("-I{librdkafka}"), format!("-L{librdkafka}"), format!("-Wl,-rpath,{librdkafka}"));
@@ -204,13 +235,7 @@ fn compile(folder: &Path, name: &str, source: &str, options: &[&str]) -> Result<
 /// Runs a round in a place of its own, and returns what it found. A round that cannot end is a fault, too.
 fn round(programs: &Programs, row: &str, episodes: u64, seed: u64) -> Result<Run> {
     println!("--- {row}: {episodes} episodes, seed {seed}");
-    let paths = [&programs.mainstem, &programs.load, &programs.tools].map(|path| path.display().to_string());
-    let [mainstem, load, tools] = paths;
-    let (count, number) = (episodes.to_string(), seed.to_string());
-    let mut words =
-        ["chaos-round", row, &count, &number, &mainstem, &load, &tools].map(str::to_owned).to_vec();
-    words.extend(programs.released.iter().map(|path| path.display().to_string()));
-    let ended = process::capture(&mut isolation::command(&words)?, b"", ROUND_TIMEOUT);
+    let ended = process::capture(&mut round_command(programs, row, episodes, seed)?, b"", ROUND_TIMEOUT);
     let (said, problem) = match &ended {
         Ok(outcome) if outcome.status.success() => (outcome.stdout.as_str(), None),
         Ok(outcome) => (outcome.stdout.as_str(), Some(outcome.stderr.clone())),
@@ -230,6 +255,13 @@ fn round(programs: &Programs, row: &str, episodes: u64, seed: u64) -> Result<Run
     Ok(found)
 }
 
+fn round_command(programs: &Programs, row: &str, episodes: u64, seed: u64) -> Result<Command> {
+    let mut words = vec!["chaos-round".to_owned(), row.to_owned(), episodes.to_string(), seed.to_string()];
+    let paths = [&programs.mainstem, &programs.load, &programs.tools].into_iter().chain(&programs.released);
+    words.extend(paths.map(|path| path.display().to_string()));
+    isolation::command(&words)
+}
+
 /// Settings, logs and histories of a round.
 fn folder_of(row: &str, seed: u64) -> PathBuf {
     workspace::target().join("chaos").join(format!("{row}-{seed}"))
@@ -241,14 +273,13 @@ pub fn run_round(words: &[String]) -> Result<()> {
     let [row, episodes, seed, mainstem, load, tools, released @ ..] = words else {
         bail!("`cargo xtask chaos` runs this itself")
     };
-    let row = rows::find(row).context("no such row")?;
     let programs = Programs {
         mainstem: mainstem.into(),
         released: released.first().map(PathBuf::from),
         load: load.into(),
         tools: tools.into(),
     };
-    let folder = folder_of(row.name, seed.parse()?);
+    let folder = folder_of(row, seed.parse()?);
     if folder.exists() {
         fs::remove_dir_all(&folder)?;
     }
@@ -256,6 +287,11 @@ pub fn run_round(words: &[String]) -> Result<()> {
     fs::create_dir_all(&disks)?;
     // In memory, so that syncs of the tests do not slow the machine's disk down, and nothing stays.
     isolation::run("mount", &["-t", "tmpfs", "-o", DISKS, "tmpfs", &disks.to_string_lossy()])?;
+    let row = match row.as_str() {
+        "silence" => return silence::run(&programs, &folder),
+        "stalls" => return stalls::run(&programs, &folder),
+        name => rows::find(name).context("no such row")?,
+    };
     let found = episodes_of(row, &programs, (episodes.parse()?, seed.parse()?), &folder)?;
     println!("{FOUND}{found}");
     Ok(())
@@ -283,7 +319,8 @@ fn episodes_of(row: &Row, programs: &Programs, (episodes, seed): (u64, u64), fol
     // Earlier releases were tested in this layout only.
     let layout = if programs.released.is_some() { Layout::COMBINED } else { chosen };
     println!("{layout}");
-    let mut cluster = Cluster::start(programs, layout, row.preload, folder)?;
+    let setup = Setup { layout, preload: row.preload, disk_size: "400M", settings: SHORT_TIMEOUTS };
+    let mut cluster = Cluster::start(programs, setup, folder)?;
     let load = Load::start(&cluster, row.topics)?;
     let mut slowest = Duration::ZERO;
     for episode in 1..=episodes {

@@ -14,6 +14,7 @@ use std::{
     fs::{self, OpenOptions},
     io::Write as _,
     path::{Path, PathBuf},
+    process::Command,
     thread,
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
@@ -27,7 +28,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Reads of some hundred megabytes, and repairs.
 const SCRUB_TIMEOUT: Duration = Duration::from_secs(180);
 
-/// Deaths are noticed after 3 seconds, and everything is on all nodes.
+/// Everything is on all nodes.
 const SETTINGS: &[(&str, &str)] = &[
     ("mainstem.admin.listener", "0.0.0.0:9644"),
     ("offsets.topic.replication.factor", "3"),
@@ -36,6 +37,10 @@ const SETTINGS: &[(&str, &str)] = &[
     ("min.insync.replicas", "2"),
     ("offsets.topic.num.partitions", "3"),
     ("transaction.state.log.num.partitions", "3"),
+];
+
+/// The settings of the rows. Deaths are noticed after 3 seconds at the latest.
+pub(super) const SHORT_TIMEOUTS: &[(&str, &str)] = &[
     ("broker.heartbeat.interval.ms", "300"),
     ("broker.session.timeout.ms", "3000"),
     ("replica.lag.time.max.ms", "3000"),
@@ -46,6 +51,16 @@ const SETTINGS: &[(&str, &str)] = &[
     // Segments are many, so that faults hit their ends.
     ("log.segment.bytes", "1048576"),
 ];
+
+/// What differs between clusters.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Setup {
+    pub(super) layout: Layout,
+    pub(super) preload: Preload,
+    /// In the form of `truncate --size`.
+    pub(super) disk_size: &'static str,
+    pub(super) settings: &'static [(&'static str, &'static str)],
+}
 
 /// Programs that a run needs, all compiled before.
 #[derive(Clone, Debug)]
@@ -86,18 +101,19 @@ pub(super) struct Node {
 
 impl Cluster {
     /// Starts a cluster with a topic. The disks are in `disks` of the folder.
-    pub(super) fn start(
-        programs: &Programs,
-        layout: Layout,
-        preload: Preload,
-        folder: &Path,
-    ) -> Result<Self> {
+    pub(super) fn start(programs: &Programs, setup: Setup, folder: &Path) -> Result<Self> {
+        let Setup { layout, preload, disk_size, .. } = setup;
         let hosts: Vec<Host> = layout.nodes().into_iter().map(Host).chain([CLIENTS]).collect();
         network::connect(&hosts)?;
         let node = |id| {
-            let disk = Disk::create(&folder.join("disks"), &name_of(id), &programs.tools.join("cut_power"))?;
+            let disk = Disk::create(
+                &folder.join("disks"),
+                &name_of(id),
+                disk_size,
+                &programs.tools.join("cut_power"),
+            )?;
             let settings = folder.join(format!("node-{id}.properties"));
-            fs::write(&settings, text(id, layout, &disk.folder))?;
+            fs::write(&settings, text(id, setup, &disk.folder))?;
             let binary = programs.released.as_ref().unwrap_or(&programs.mainstem).clone();
             let (host, is_isolated, is_frozen) = (Host(id), false, false);
             let node = Node {
@@ -189,6 +205,29 @@ impl Cluster {
         BROKERS.map(|id| format!("{}:9092", name_of(id))).join(",")
     }
 
+    /// Returns a command of ours for this cluster, on the host of the clients.
+    pub(super) fn cli(&self, arguments: &[&str]) -> Command {
+        let mut command = CLIENTS.command(&self.programs.mainstem.to_string_lossy());
+        command.args(arguments).args(["--bootstrap-server", &Self::bootstrap()]);
+        command
+    }
+
+    /// Returns what `topic describe` says about each partition.
+    pub(super) fn partitions(&self, topic: &str) -> Result<Vec<Value>> {
+        let described = self.run_cli_json(&["topic", "describe", topic], &Self::bootstrap())?;
+        described["partitions"].as_array().cloned().context("the topic has no partitions")
+    }
+
+    /// Gives each partition back to its first replica, as soon as that is in sync.
+    pub(super) fn elect_preferred_leaders(&self) -> Result<()> {
+        let elect = ["kafka-leader-election", "--election-type", "preferred", "--all-topic-partitions"];
+        process::until("preferred leaders", HEALING_TIMEOUT, || {
+            let is_preferred = |partition: &Value| partition["leader"] == partition["replicas"][0];
+            let is_elected = self.run_cli(&elect, &Self::bootstrap()).is_ok();
+            Ok((is_elected && self.partitions(TOPIC)?.iter().all(is_preferred)).then_some(()))
+        })
+    }
+
     /// Runs a command of ours on the host of the clients.
     fn run_cli(&self, arguments: &[&str], bootstrap: &str) -> Result<String> {
         let mut command = CLIENTS.command(&self.programs.mainstem.to_string_lossy());
@@ -196,7 +235,7 @@ impl Cluster {
         process::capture(&mut command, b"", RESPONSE_TIMEOUT)?.ok()
     }
 
-    fn run_cli_json(&self, arguments: &[&str], bootstrap: &str) -> Result<Value> {
+    pub(super) fn run_cli_json(&self, arguments: &[&str], bootstrap: &str) -> Result<Value> {
         Ok(serde_json::from_str(&self.run_cli(&[arguments, &["-o", "json"]].concat(), bootstrap)?)?)
     }
 
@@ -319,10 +358,10 @@ fn name_of(id: u32) -> String {
     format!("node-{id}")
 }
 
-fn text(id: u32, layout: Layout, disk: &Path) -> String {
+fn text(id: u32, Setup { layout, settings, .. }: Setup, disk: &Path) -> String {
     let mut text = String::new();
     let mut line = |key: &str, value: &str| writeln!(text, "{key}={value}").expect("a string grows");
-    SETTINGS.iter().for_each(|(key, value)| line(key, value));
+    SETTINGS.iter().chain(settings).for_each(|(key, value)| line(key, value));
     let voters: Vec<String> =
         layout.controllers().iter().map(|id| format!("{id}@{}:9093", name_of(*id))).collect();
     let listeners = |host: &str| {
@@ -405,6 +444,11 @@ impl Node {
         Ok(())
     }
 
+    /// Whether a call has met the present stall of [`Preload::StalledDisk`].
+    pub(super) fn waits_for_disk(&self) -> bool {
+        fs::metadata(self.file("slow")).is_ok_and(|sign| sign.len() > 0)
+    }
+
     /// As `kill -9`.
     pub(super) fn kill(&mut self) -> Result<()> {
         self.process.take().context("the node is down already")?.kill()
@@ -456,6 +500,7 @@ pub(super) enum Preload {
     Nothing,
     Clock,
     Disk,
+    StalledDisk,
 }
 
 impl Preload {
@@ -464,6 +509,7 @@ impl Preload {
         match self {
             Self::Nothing => None,
             Self::Clock => Some("/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1".to_owned()),
+            Self::StalledDisk => Some(programs.tools.join("stalled_disk.so").display().to_string()),
             Self::Disk => Some(programs.tools.join("slow_disk.so").display().to_string()),
         }
     }

@@ -7,8 +7,6 @@ use std::{
     path::{Path, PathBuf},
 };
 
-const SIZE: &str = "400M";
-
 #[derive(Debug)]
 pub(super) struct Disk {
     image: PathBuf,
@@ -18,9 +16,9 @@ pub(super) struct Disk {
 }
 
 impl Disk {
-    pub(super) fn create(below: &Path, name: &str, cut_power: &Path) -> Result<Self> {
+    pub(super) fn create(below: &Path, name: &str, size: &str, cut_power: &Path) -> Result<Self> {
         let (image, folder) = (below.join(format!("{name}.ext4")), below.join(name));
-        run("truncate", &["--size", SIZE, &image.to_string_lossy()])?;
+        run("truncate", &["--size", size, &image.to_string_lossy()])?;
         // Nothing is kept back for root, who is the one that runs the nodes.
         run("mkfs.ext4", &["-q", "-m", "0", &image.to_string_lossy()])?;
         fs::create_dir(&folder)?;

@@ -6,15 +6,16 @@ use super::{
     network::CLIENTS,
 };
 use crate::{
-    interop::process::{self, Process},
-    steps,
+    interop::{
+        broker,
+        process::{self, Process},
+        provision::Tools,
+    },
+    steps, workspace,
 };
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
-use std::{
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{fs, path::PathBuf, time::Duration};
 
 /// A client ends by itself after this time, whatever happens to us.
 const LONGEST_SECONDS: &str = "3600";
@@ -25,6 +26,15 @@ const JUDGE_TIMEOUT: Duration = Duration::from_secs(600);
 const SETTINGS: [&str; 3] =
     ["request.timeout.ms=5000", "socket.connection.setup.timeout.ms=2000", "delivery.timeout.ms=120000"];
 
+const LIBRDKAFKA_SETTINGS: [&str; 5] = [
+    "request.timeout.ms=5000",
+    "socket.timeout.ms=5000",
+    "message.timeout.ms=120000",
+    "socket.connection.setup.timeout.ms=2000",
+    "reconnect.backoff.max.ms=1000",
+];
+
+#[derive(Default)]
 pub(super) struct Load {
     clients: Vec<Process>,
     /// The consumer with `read_committed`, which ends after all transactions have.
@@ -33,36 +43,78 @@ pub(super) struct Load {
 }
 
 impl Load {
+    /// The ids and names of the producers of [`Load::start_for_failover`].
+    pub(super) const PRODUCERS: [(u32, &str); 4] =
+        [(1, "our producer"), (5, "our transactions"), (2, "librdkafka"), (7, "Java")];
+
     /// Starts two producers, ours and librdkafka's, a consumer, a transactional producer and a consumer with `read_committed`. With
     /// `topics` it adds a client that creates and deletes topics.
     pub(super) fn start(cluster: &Cluster, topics: bool) -> Result<Self> {
-        let mut load = Self { clients: Vec::new(), committed: None, histories: Vec::new() };
-        let (ours, theirs) = (&cluster.programs.load, cluster.programs.tools.join("send"));
-        load.client(cluster, ours, "send", 1)?;
-        load.client(cluster, &theirs, "", 2)?;
-        load.client(cluster, ours, "read", 3)?;
+        let mut load = Self::default();
+        load.start_ours(cluster, &SETTINGS)?;
+        load.client(
+            cluster,
+            &[&cluster.programs.tools.join("send").to_string_lossy()],
+            2,
+            &LIBRDKAFKA_SETTINGS,
+        )?;
         if topics {
-            load.client(cluster, ours, "topics", 4)?;
-        }
-        // The earlier release has no transactions.
-        if cluster.programs.released.is_none() {
-            load.client(cluster, ours, "transact", 5)?;
-            load.client(cluster, ours, "committed", 6)?;
-            load.committed = load.clients.pop();
+            load.client(cluster, &[&cluster.programs.load.to_string_lossy(), "topics"], 4, &SETTINGS)?;
         }
         Ok(load)
     }
 
-    fn client(&mut self, cluster: &Cluster, program: &Path, verb: &str, id: u32) -> Result<()> {
-        let history = cluster.folder.join(format!("client-{id}.json"));
-        let mut command = CLIENTS.command(&program.to_string_lossy());
-        let verb = Some(verb).filter(|verb| !verb.is_empty());
-        command.args(verb).args([&*Cluster::bootstrap(), TOPIC, &PARTITIONS.to_string(), &id.to_string()]);
-        command.arg(&history).arg(LONGEST_SECONDS);
-        command.args(verb.map_or(&[][..], |_| &SETTINGS));
+    /// Starts our clients with their defaults, and the producers of librdkafka and Java with the settings that the manual gives.
+    pub(super) fn start_for_failover(cluster: &Cluster) -> Result<Self> {
+        let (mut load, tools) = (Self::default(), &cluster.programs.tools);
+        load.start_ours(cluster, &[])?;
+        let sources = workspace::root().join("interop/chaos");
+        let settings = fs::read_to_string(sources.join("librdkafka.properties"))?;
+        load.client(cluster, &[&tools.join("send").to_string_lossy()], 2, &Vec::from_iter(settings.lines()))?;
+        let settings = fs::read_to_string(sources.join("java.properties"))?;
+        let mut java = vec!["java".to_owned()];
+        java.extend(broker::java_arguments(&Tools::new().kafka_libraries()));
+        java.push(sources.join("Send.java").display().to_string());
+        load.client(
+            cluster,
+            &Vec::from_iter(java.iter().map(String::as_str)),
+            7,
+            &Vec::from_iter(settings.lines()),
+        )?;
+        Ok(load)
+    }
+
+    fn start_ours(&mut self, cluster: &Cluster, settings: &[&str]) -> Result<()> {
+        let program = cluster.programs.load.to_string_lossy();
+        self.client(cluster, &[&program, "send"], 1, settings)?;
+        self.client(cluster, &[&program, "read"], 3, settings)?;
+        // The earlier release has no transactions.
+        if cluster.programs.released.is_none() {
+            self.client(cluster, &[&program, "transact"], 5, settings)?;
+            self.client(cluster, &[&program, "committed"], 6, settings)?;
+            self.committed = self.clients.pop();
+        }
+        Ok(())
+    }
+
+    /// The file in which a client writes what it was told.
+    pub(super) fn history(cluster: &Cluster, id: u32) -> PathBuf {
+        cluster.folder.join(format!("client-{id}.json"))
+    }
+
+    fn client(&mut self, cluster: &Cluster, program: &[&str], id: u32, settings: &[&str]) -> Result<()> {
+        let history = Self::history(cluster, id);
+        let mut command = CLIENTS.command(program[0]);
+        command.args(&program[1..]).args([
+            &*Cluster::bootstrap(),
+            TOPIC,
+            &PARTITIONS.to_string(),
+            &id.to_string(),
+        ]);
+        command.arg(&history).arg(LONGEST_SECONDS).args(settings);
         let log = cluster.folder.join(format!("client-{id}.log"));
         self.clients.push(Process::start(&format!("client {id}"), &mut command, &log)?);
-        if verb != Some("topics") {
+        if program.last() != Some(&"topics") {
             self.histories.push(history);
         }
         Ok(())

@@ -35,6 +35,15 @@ impl Host {
         self.iptables(&["--append", "INPUT", "--source", &from.address(), "--jump", "DROP"])
     }
 
+    /// Takes this host off the switch. Nobody is told, not even the host.
+    pub(super) fn unplug(self) -> Result<()> {
+        run("ip", &["link", "set", &format!("port-{}", self.0), "nomaster"]).map(drop)
+    }
+
+    pub(super) fn plug_in(self) -> Result<()> {
+        run("ip", &["link", "set", &format!("port-{}", self.0), "master", "switch"]).map(drop)
+    }
+
     /// Makes the link slow: packets queue for up to 400 ms on their way out, and one in 50 is lost on its way in.
     pub(super) fn throttle(self) -> Result<()> {
         self.tc("qdisc add dev eth0 root tbf rate 512kbit burst 8k latency 400ms")?;

@@ -1,6 +1,6 @@
-//! A few episodes of each row of `cargo xtask chaos`.
+//! A few episodes of each row of `cargo xtask chaos`, and the other suites that use its hosts and disks.
 
-use super::{broker, session::Session};
+use super::{broker, provision::Tools, session::Session};
 use crate::chaos;
 use anyhow::Result;
 
@@ -37,4 +37,24 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         session.check(chaos::about(name), || chaos::check(&programs, name, *episodes));
     }
     Ok(())
+}
+
+pub(super) fn silence(session: &mut Session<'_>) -> Result<()> {
+    check_on_hosts(session, "clients leave a silent leader, and lose no record", chaos::check_silence);
+    Ok(())
+}
+
+pub(super) fn stalls(session: &mut Session<'_>) -> Result<()> {
+    check_on_hosts(session, "stalled disks and short pauses cause no failover", chaos::check_stalls);
+    Ok(())
+}
+
+fn check_on_hosts(session: &mut Session<'_>, name: &str, check: fn(&Tools) -> Result<()>) {
+    let tools = session.tools;
+    match chaos::obstacle() {
+        Some(obstacle) => {
+            session.skip(name, &format!("this machine cannot make hosts and disks: {obstacle}"))
+        }
+        None => session.check(name, || check(tools)),
+    }
 }

@@ -240,7 +240,7 @@ pub(crate) struct Tools {
 }
 
 impl Tools {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self { root: workspace::target().join("interop") }
     }
 
