@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { createServer } from "node:http";
 import { createRequire } from "node:module";
 
 const { MAINSTEM, BOOTSTRAP, PACKAGES, CHROMIUM = "/usr/bin/chromium" } = process.env;
@@ -18,9 +19,16 @@ export const SOON = 30_000;
 export class Server {
   #process;
   #port = 0;
+  /** A Connect worker without connectors. The default address may belong to another program. */
+  #worker = createServer(({ url }, response) => response.end(url.includes("expand") ? "{}" : "[]")).unref();
 
   async start() {
-    const settings = [`bootstrap.servers=${BOOTSTRAP}`, `listeners=http://127.0.0.1:${this.#port}`];
+    if (!this.#worker.listening) await once(this.#worker.listen(0, "127.0.0.1"), "listening");
+    const settings = [
+      `bootstrap.servers=${BOOTSTRAP}`,
+      `listeners=http://127.0.0.1:${this.#port}`,
+      `ksql.connect.url=http://127.0.0.1:${this.#worker.address().port}`,
+    ];
     const overrides = settings.flatMap((setting) => ["--override", setting]);
     // The server ends with this process, however that ends.
     const command = ["--pdeathsig", "KILL", "--", MAINSTEM, "sql", "server", ...overrides];
