@@ -111,7 +111,9 @@ test("a password begins a session, and signing out ends it with its live tail", 
   await ui.press("Sign out");
   await ui.seen("Sign in to Mainstem");
   assert.equal((await request("api/topics")).status, 401);
-  await (process.env.LONG ? assert.rejects(tail.text()) : tail.body.cancel());
+  if (process.env.LONG) await assert.rejects(tail.text());
+  // On a busy machine the server has ended the tail by now.
+  else await tail.body.cancel().catch(({ message }) => assert.equal(message, "terminated"));
   await signIn("admin", "secret");
   await ui.seen("Signed in as admin");
   ui.assertQuiet(/status of 40[13]/);
