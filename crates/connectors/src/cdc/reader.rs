@@ -81,6 +81,7 @@ impl Reader {
         }
         let progress = match (mode, offset) {
             (SnapshotMode::NoData, _) => None,
+            (_, None) if matches!(occasion, Occasion::Recovery { .. }) => Some(Progress::after_loss()),
             (_, None) => Some(Progress::default()),
             (SnapshotMode::Always, Some(offset)) if occasion == Occasion::Start => {
                 Some(Progress::of(offset).unwrap_or_default())
@@ -318,10 +319,12 @@ impl Reader {
             !table.has_key() && self.snapshot.as_ref().is_some_and(|it| it.will_read(table.id()));
         // The row may have been deleted in the gap, and would then stay in the copy for good.
         let is_stale = after.is_some()
-            && self
-                .snapshot
-                .as_ref()
-                .is_some_and(|it| self.database.is_before_gap(table.id()) && it.will_read_whole(table.id()));
+            && self.snapshot.as_ref().is_some_and(|it| {
+                it.follows_loss && self.database.is_before_gap(table.id()) && it.will_read_whole(table.id())
+            });
+        if is_stale && !self.database.is_repeated() {
+            self.settings.report.note_skipped_before_gap(table.id());
+        }
         let is_hidden =
             is_signal && (!self.settings.captures(table.id()) || after.or(before).is_some_and(is_watermark));
         if !is_hidden && !is_in_snapshot && !is_stale {

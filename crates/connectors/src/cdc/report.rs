@@ -53,6 +53,11 @@ impl Report {
         self.note_divergence(format!("`{table}` has lost or got rows by a statement such as DROP, RENAME or ATTACH, which gives no events for them"));
     }
 
+    pub(super) fn note_skipped_before_gap(&self, table: &TableId) {
+        self.count_dropped();
+        self.warn(format!("inserts and updates of `{table}` from before the loss are skipped; the snapshot has the rows that are left"));
+    }
+
     /// Returns the first divergence since the previous call.
     pub(super) fn take_divergence(&self) -> Option<String> {
         self.state().divergence.take()

@@ -20,6 +20,7 @@ use std::{collections::VecDeque, sync::Arc};
 const TABLE: &str = "mainstem_snapshot_table";
 const FINISHED: &str = "mainstem_snapshot_finished";
 const KEY: &str = "mainstem_snapshot_key";
+const FOLLOWS_LOSS: &str = "mainstem_snapshot_follows_loss";
 
 /// Where a snapshot goes on. The default is its beginning.
 #[derive(Clone, Debug, Default)]
@@ -28,9 +29,14 @@ pub(super) struct Progress {
     after: Option<Key>,
     /// The stored text of the finished tables. Without it, they are those that sort before `table`.
     finished: Option<String>,
+    follows_loss: bool,
 }
 
 impl Progress {
+    pub(super) fn after_loss() -> Self {
+        Self { follows_loss: true, ..Self::default() }
+    }
+
     /// Returns `None` if the offset lies behind the snapshot. One that Debezium left unfinished begins again.
     pub(super) fn of(offset: &Document) -> Option<Self> {
         let is_true = |key: &str| offset.get(key).is_some_and(|value| value == true || value == "true");
@@ -41,7 +47,12 @@ impl Progress {
         let table = list_from_json(offset.get(TABLE)).unwrap_or_default();
         let part = |index: usize| table.get(index).map_or("", String::as_str);
         let finished = offset.get(FINISHED).and_then(Json::as_str).map(str::to_owned);
-        Some(Self { table: TableId::new(part(0), part(1)), after: key_from_json(offset.get(KEY)), finished })
+        Some(Self {
+            table: TableId::new(part(0), part(1)),
+            after: key_from_json(offset.get(KEY)),
+            finished,
+            follows_loss: is_true(FOLLOWS_LOSS),
+        })
     }
 
     /// Returns which of today's tables are finished. If that is not certain, none is.
@@ -78,6 +89,7 @@ pub(super) struct Snapshot {
     finished: TableSet,
     open: Option<Box<OpenTable>>,
     is_first_table: bool,
+    pub(super) follows_loss: bool,
     /// `None` at the end.
     progress: Option<Progress>,
     /// The row that was sent last, unless `progress` covers it.
@@ -95,6 +107,7 @@ impl Snapshot {
             tables: tables.into(),
             open: None,
             is_first_table: progress.table == TableId::default(),
+            follows_loss: progress.follows_loss,
             progress: Some(progress),
             sent: None,
         }
@@ -134,6 +147,7 @@ impl Snapshot {
             ("snapshot_completed", json!(false)),
             (TABLE, table),
             (KEY, key),
+            (FOLLOWS_LOSS, if self.follows_loss { json!(true) } else { Json::Null }),
             (FINISHED, self.finished.to_string().into()),
         ];
         offset.extend(

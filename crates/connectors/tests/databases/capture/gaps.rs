@@ -98,6 +98,9 @@ async fn an_accepted_loss_brings_back_no_row_that_was_deleted_in_the_gap() {
             }
             let expected = ["t d 1", "t -", "other c 1", "other d 1", "other -", "t r 3"];
             assert_eq!(capture.until_line("t r 3").await, expected, "{gap}");
+            let progress = capture.task.progress();
+            assert_eq!(progress.dropped_records, 2);
+            assert!(progress.warnings.concat().contains("`public.t` from before the loss"), "{progress:?}");
         }
     }
 }
