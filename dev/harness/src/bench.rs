@@ -252,6 +252,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
         Some(("moves", rest)) => moves::run(rest),
         Some(("failover", rest)) => failover::run(&failover::Options::parse(rest)?),
         Some(("registry", rest)) => registry::run(&registry::Options::parse(rest)?),
+        Some(("report", rest)) => report::run(rest),
         Some(("sql", rest)) => sql::run(&sql::Options::parse(rest)?),
         Some(("sql-queries", rest)) => sql_queries::run(&sql_queries::Options::parse(rest)?),
         Some(("streams", rest)) => streams::run(&streams::Options::parse(rest)?),

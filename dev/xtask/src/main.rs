@@ -89,6 +89,8 @@ cargo xtask COMMAND
           --runs N  --events N  --broker mainstem|kafka  --only TEXT
   bench tls              bytes through TLS for each processor second, ours beside Apache Kafka
           --runs N  --gib N  --broker mainstem|kafka|both
+  bench report           a table and a chart of the last run of each single benchmark
+          --docs                    put them into docs/performance.md
   bench trickle          the README's example at 100 orders a second: processor time, writes, delay and memory
           --seconds N  --batch N
   chaos [ROW...|all]     nodes that really fail while clients write; without a row, the list of rows

@@ -59,7 +59,11 @@ impl Options {
 }
 
 pub(super) fn run(options: &Options) -> Result<()> {
-    let setup = format!("on a release build of commit `{}`, with {}", commit(options)?, machine());
+    let setup = format!(
+        "by `cargo xtask bench all` on a release build of commit `{}`, with {}",
+        commit(options)?,
+        machine()
+    );
     broker::build()?;
     let (run, begun) = (Run::open(options)?, Instant::now());
     let is_wanted = |group: &&Group| match &options.only[..] {
@@ -84,6 +88,12 @@ pub(super) fn run(options: &Options) -> Result<()> {
     println!("\n{}\nValues, logs and the chart are in {}.", report::table(&sections), run.folder.display());
     report::write_chart(&sections, &run.folder)?;
     if options.for_docs {
+        if let Some(group) = GROUPS.iter().find(|group| !run.is_complete(group)) {
+            bail!(
+                "the manual would lose the rows of `{}`; run the command again to measure them",
+                group.name
+            );
+        }
         report::write_docs(&sections, &setup)?;
     }
     ensure!(failed.is_empty(), "failed: {}", failed.join(","));

@@ -2,10 +2,10 @@
 
 use super::{
     jit,
-    results::{Measured, Results, Side},
+    results::{self, Measured, Results, Side},
 };
 use crate::workspace;
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
 use std::{fs, path::Path};
 
@@ -21,11 +21,32 @@ const EQUAL_AT: f64 = 620.0;
 const DOUBLING: f64 = 40.0;
 const TICKS: [f64; 5] = [0.25, 1.0, 4.0, 16.0, 64.0];
 
+/// Runs `cargo xtask bench report`, which shows the last run of each single benchmark.
+pub(super) fn run(arguments: &[String]) -> Result<()> {
+    let for_docs = match arguments {
+        [] => false,
+        [flag] if flag == "--docs" => true,
+        _ => bail!("no option `{}`; there is `--docs`", arguments.join(" ")),
+    };
+    let parts = read_parts()?;
+    write_chart(&parts, &results::folder())?;
+    println!("{}\nThe chart is {}.", table(&parts), results::folder().join(CHART).display());
+    if for_docs { write_docs(&parts, "in separate runs") } else { Ok(()) }
+}
+
+fn read_parts() -> Result<Vec<Results>> {
+    let files = fs::read_dir(results::folder()).into_iter().flatten().flatten().map(|entry| entry.path());
+    let mut paths: Vec<_> = files.filter(|path| path.extension().is_some_and(|end| end == "json")).collect();
+    ensure!(!paths.is_empty(), "nothing was measured yet; run `cargo xtask bench broker` first");
+    paths.sort();
+    paths.iter().map(|path| Results::read(path)).collect()
+}
+
 /// Replaces the marked part of `docs/performance.md`, and the chart and the values beside that page.
 pub(super) fn write_docs(parts: &[Results], setup: &str) -> Result<()> {
     let folder = workspace::root().join("docs");
     let section = format!(
-        "`cargo xtask bench all` measured these rows {setup}.\n\n{}\n\
+        "These rows were measured {setup}.\n\n{}\n\
          ![How many times better Mainstem is than its peers, row by row]({CHART})\n",
         table(parts)
     );
