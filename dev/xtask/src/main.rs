@@ -40,7 +40,7 @@ cargo xtask COMMAND
           --provision               only download and build what the suites need
   bench                  the scoreboard, ours beside Apache Kafka
           --runs N  --gib N  --durability os|flush  --broker mainstem|kafka|both  --only TEXT
-  bench all              all rows of docs/performance.md, in half an hour; continues an earlier run of the same binary
+  bench all              all rows of docs/performance.md, in about an hour; continues an earlier run of the same binary
           --docs                    write them into that page
           --only GROUP,...          measure these groups again
           --minutes N               stop after this time, and stop a group that takes far too long; 0 only reports

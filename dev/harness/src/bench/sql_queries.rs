@@ -203,6 +203,9 @@ impl Bench {
                         Side::Limit if round > 0 => continue,
                         Side::Limit => self.duckdb(query, &input)?,
                     };
+                    // Leaving out a cheap round would favour the other side.
+                    let is_smoke = options.events <= 10 * FEW;
+                    ensure!(seconds > 0.0 || is_smoke, "the run was too short; raise `--events`");
                     if seconds > 0.0 {
                         results.add(&row, side, options.events as f64 / 1e3 / seconds);
                     } else {
