@@ -145,7 +145,7 @@ impl Server {
         match (self.kind, topic.contains(FLUSHED)) {
             (Kind::Kafka, true) => arguments.extend(["--config", "flush.messages=1"]),
             (Kind::Mainstem, false) if self.pids.len() == 1 => {
-                arguments.extend(["--config", "mainstem.durability=os"])
+                arguments.extend(["--config", "mainstem.durability=os"]);
             }
             _ => {}
         }

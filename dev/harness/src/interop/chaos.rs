@@ -53,7 +53,7 @@ fn check_on_hosts(session: &mut Session<'_>, name: &str, check: fn(&Tools) -> Re
     let tools = session.tools;
     match chaos::obstacle() {
         Some(obstacle) => {
-            session.skip(name, &format!("this machine cannot make hosts and disks: {obstacle}"))
+            session.skip(name, &format!("this machine cannot make hosts and disks: {obstacle}"));
         }
         None => session.check(name, || check(tools)),
     }
