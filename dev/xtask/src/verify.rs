@@ -46,11 +46,10 @@ fn documentation() -> Result<()> {
     steps::run(workspace::cargo().args(doc).env("RUSTDOCFLAGS", "-D warnings"))
 }
 
-/// `fuzz/` is a workspace of its own. With the profile and the target directory of ours, it finds most dependencies checked.
+/// `fuzz/` is a workspace of its own. This checks its lock file and its targets; the lints cover their code in `dev/fuzz`.
 fn fuzz_targets() -> Result<()> {
     let mut cargo = workspace::cargo();
     cargo.args(["check", "--manifest-path=fuzz/Cargo.toml", "--locked", "--quiet"]);
-    cargo.args(["--config=profile.dev.opt-level=0", r#"--config=profile.dev.package."*".debug=false"#]);
     steps::run(cargo.arg("--target-dir").arg(workspace::target()))
         .context("if its lock file is stale, run `cargo update --workspace --manifest-path fuzz/Cargo.toml`")
 }
