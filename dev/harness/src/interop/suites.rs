@@ -725,7 +725,7 @@ pub(super) const SUITES: &[Suite] = &[
     Suite {
         name: "java",
         about: "Apache Kafka's own tools, from topics to perf tests",
-        always: true,
+        always: false,
         needs: &[Need::Kafka],
         minutes: 5,
         waits: false,
