@@ -129,7 +129,8 @@ impl Producer {
     pub fn new(cluster: &Cluster, config: Config) -> Self {
         let config = config.resolved();
         let shared = Arc::new(Shared {
-            cluster: cluster.clone(),
+            // Other clients close a shared connection to a silent broker early. A retry could then write records twice.
+            cluster: if config.idempotent { cluster.clone() } else { cluster.with_own_connections() },
             accumulator: Mutex::new(Accumulator::new(
                 config.clone(),
                 cluster.config().backoff,

@@ -383,6 +383,20 @@ async fn a_delivery_ends_in_its_time_and_the_connection_stays() {
     assert!(connection.is_open());
 }
 
+#[tokio::test]
+async fn other_clients_cannot_close_the_connection_of_a_producer_without_idempotence() {
+    let config = Config { acks: Acks::Leader, ..Default::default() };
+    let play = Play::new(Script::default(), config.clone(), |_| {}).await;
+    let cluster = &play.producer.shared.cluster;
+    let producer = Producer::new(cluster, config);
+    let own = producer.shared.cluster.node(NodeId(1)).await.unwrap();
+    let shared = cluster.node(NodeId(1)).await.unwrap();
+    shared.hang_up();
+    let request = protocol::MetadataRequest::default();
+    soon(shared.request(&request)).await.unwrap_err();
+    soon(own.request(&request)).await.unwrap();
+}
+
 /// A call that may not wait finds the topic once somebody has asked for it, and those before it ask no more often than
 /// the back-off allows.
 #[tokio::test]
