@@ -7,9 +7,11 @@
 //! A silent broker with the only replica of some partition stays in that list until its session ends, and loses all other partitions
 //! earlier. So a broker also counts as gone if it is missing or out of sync, and does not respond on a second connection.
 //!
-//! All overdue requests share the probes. Nothing is sent, and no task runs, while responses come in time.
+//! All overdue requests share the probes. Nothing is sent, and no task runs, while responses come in time. The exception is a
+//! fetch that may wait for seconds: see [`idle`].
 //!
 //! Not here: a broker that is still in sync and no longer leads. See `producer/flights.rs` and `consumer/overdue.rs`.
+mod idle;
 mod witnesses;
 
 use crate::{
@@ -185,7 +187,7 @@ impl Peer {
     }
 
     /// Returns when something that is `expected_after` this time is overdue, and a candidate has left the cluster. It returns
-    /// earlier if another request finds that out.
+    /// earlier if another request or a probe finds that out.
     pub(crate) async fn until_gone(&self, expected_after: Duration) {
         let known = self.detector.metadata();
         if !self.has_witness(&known) {
@@ -201,7 +203,18 @@ impl Peer {
             }
         };
         let found_here = async {
-            sleep(expected_after.saturating_add(OVERDUE_AFTER)).await;
+            let overdue_after = expected_after.saturating_add(OVERDUE_AFTER);
+            if expected_after > idle::PROBE_INTERVAL && self.is_identified() {
+                let id = self.candidates()[0];
+                if timeout(overdue_after, Box::pin(idle::until_gone(&self.detector, id, &known)))
+                    .await
+                    .is_ok()
+                {
+                    return;
+                }
+            } else {
+                sleep(overdue_after).await;
+            }
             let suspects = self.candidates().clone();
             self.detector.clone().until_gone(suspects, known).await;
         };

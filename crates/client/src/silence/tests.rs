@@ -12,6 +12,7 @@ struct Brokers {
     members: Mutex<Vec<MetadataResponseBroker>>,
     is_silent: AtomicBool,
     probes: AtomicU32,
+    witness_connections: AtomicU32,
 }
 
 impl Brokers {
@@ -19,6 +20,7 @@ impl Brokers {
         let brokers = self.clone();
         fake::listen("127.0.0.1", move |socket| {
             let brokers = brokers.clone();
+            brokers.witness_connections.fetch_add((node_id == 2).into(), Relaxed);
             fake::converse(socket, move |request| Some(brokers.respond(node_id, &request)))
         })
         .await
@@ -80,6 +82,21 @@ async fn a_request_fails_when_its_broker_has_left_and_not_before() {
     let unused = cluster.with_own_connections().node(NodeId(1)).await.unwrap();
     let error = brokers.remove_during(connection.request(&HeartbeatRequest::default())).await.unwrap_err();
     assert!(error.is_retriable() && !connection.is_open() && !unused.is_usable(), "{error}");
+}
+
+#[tokio::test]
+async fn requests_that_may_wait_for_long_fail_as_soon_as_their_broker_has_left() {
+    let (brokers, cluster) = start().await;
+    let first = cluster.node(NodeId(1)).await.unwrap();
+    let other = Cluster::connect(cluster.config().clone()).await.unwrap();
+    let second = other.node(NodeId(1)).await.unwrap();
+    let wait = |connection: &Connection| {
+        let pending = connection.send(&HeartbeatRequest::default(), 4).unwrap();
+        pending.expected_after(Duration::from_secs(3600)).response()
+    };
+    let results = brokers.remove_during(async { tokio::join!(wait(&first), wait(&second)) }).await;
+    assert!(results.0.unwrap_err().is_retriable() && results.1.unwrap_err().is_retriable());
+    assert_eq!(brokers.witness_connections.load(Relaxed), 1, "clients share the probes");
 }
 
 #[tokio::test]

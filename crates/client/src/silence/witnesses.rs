@@ -96,6 +96,15 @@ impl Witnesses {
         }
     }
 
+    /// Whether the last probe of this broker has failed or is overdue.
+    pub(super) fn is_unresponsive(&self, now: Instant, id: NodeId) -> bool {
+        match self.probes.get(&id) {
+            Some((at, Probe::Pending)) => now >= *at + SUSPECT_TIMEOUT,
+            Some((_, Probe::Failed)) => true,
+            Some((_, Probe::Responded(_))) | None => false,
+        }
+    }
+
     /// Whether two witnesses miss the broker, or one doubts it and it does not respond to a probe either. One witness alone may have
     /// old metadata.
     pub(super) fn is_gone(&self, now: Instant, id: NodeId, since: Instant) -> bool {
