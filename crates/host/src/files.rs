@@ -114,6 +114,10 @@ pub trait LogFile: Send + Sync + Debug {
     fn read_ahead(&self, _position: u64, _length: u64) {}
     /// Writes all buffers or a front part of them; returns how much.
     fn write_at(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<usize>;
+    /// Whether direct I/O was tried for this file and refused, so that its writes go through the page cache.
+    fn is_direct_io_refused(&self) -> bool {
+        false
+    }
     /// Also gives back what is reserved beyond.
     fn set_len(&self, length: u64) -> io::Result<()>;
     /// Sets room aside on the disk for writes to come, without changing the length. Only a hint: whether there is room is

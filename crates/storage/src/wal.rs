@@ -84,6 +84,8 @@ pub(crate) struct WriteAheadLog {
 struct Writer {
     open: Option<OpenFile>,
     next_number: u64,
+    /// Whether the fallback from direct I/O was logged. It happens again with each file.
+    has_logged_fallback: bool,
 }
 
 #[derive(Debug)]
@@ -177,7 +179,14 @@ impl WriteAheadLog {
             writer.open = None;
             return Err(error);
         }
-        Ok(if open.end < self.file_bytes { FileSize::Small } else { FileSize::ToDrain })
+        let size = if open.end < self.file_bytes { FileSize::Small } else { FileSize::ToDrain };
+        if open.file.is_direct_io_refused() && !std::mem::replace(&mut writer.has_logged_fallback, true) {
+            tracing::info!(
+                directory = %directory.path.display(),
+                "direct I/O is refused, so the write-ahead log uses the page cache; it is as durable, but writes more bytes"
+            );
+        }
+        Ok(size)
     }
 
     fn create(&self, directory: &Directory, next_number: &mut u64) -> Result<OpenFile, Error> {

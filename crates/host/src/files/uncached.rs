@@ -9,19 +9,24 @@ use std::{
     io::{self, IoSlice, Write},
     os::fd::OwnedFd,
     path::Path,
+    sync::atomic::{AtomicBool, Ordering::Relaxed},
 };
 
 /// A multiple of the sector size of common disks.
 const ALIGNMENT: usize = 4096;
 
 #[derive(Debug)]
-pub(super) struct UncachedFile(OwnedFd);
+pub(super) struct UncachedFile {
+    descriptor: OwnedFd,
+    is_direct_io_refused: AtomicBool,
+}
 
 impl UncachedFile {
     /// Returns `None` if the file system has no direct I/O, or needs a larger alignment.
     pub(super) fn open(path: &Path) -> io::Result<Option<Self>> {
         let flags = OFlags::RDONLY | OFlags::DIRECT | OFlags::CLOEXEC;
-        let opened = rustix::fs::open(path, flags, Mode::empty()).map(Self);
+        let opened = rustix::fs::open(path, flags, Mode::empty())
+            .map(|descriptor| Self { descriptor, is_direct_io_refused: AtomicBool::new(false) });
         match opened.and_then(|file| file.read(&mut Vec::new(), 1, 0).map(|()| file)) {
             Ok(file) => Ok(Some(file)),
             Err(Errno::INVAL | Errno::OPNOTSUPP) => Ok(None),
@@ -32,8 +37,8 @@ impl UncachedFile {
     /// Creates or empties a file. Without direct I/O it uses the page cache.
     pub(super) fn create(path: &Path) -> io::Result<Self> {
         let file = File::options().read(true).write(true).create(true).truncate(true).open(path)?;
-        let _ = rustix::fs::fcntl_setfl(&file, OFlags::DIRECT);
-        Ok(Self(file.into()))
+        let is_refused = rustix::fs::fcntl_setfl(&file, OFlags::DIRECT).is_err();
+        Ok(Self { descriptor: file.into(), is_direct_io_refused: AtomicBool::new(is_refused) })
     }
 
     fn read(&self, buffer: &mut Vec<u8>, length: usize, position: u64) -> Result<(), Errno> {
@@ -44,8 +49,11 @@ impl UncachedFile {
         let mut filled = 0;
         // Only the end of the file is a part of a block.
         while filled < wanted && filled.is_multiple_of(ALIGNMENT) {
-            match rustix::io::pread(&self.0, &mut blocks[filled..], position - skipped as u64 + filled as u64)
-            {
+            match rustix::io::pread(
+                &self.descriptor,
+                &mut blocks[filled..],
+                position - skipped as u64 + filled as u64,
+            ) {
                 Ok(0) => break,
                 Ok(count) => filled += count,
                 Err(Errno::INTR) => {}
@@ -74,24 +82,29 @@ impl LogFile for UncachedFile {
         let bytes = aligned(&mut memory, buffers.iter().map(|buffer| buffer.len()).sum());
         let mut unfilled = &mut *bytes;
         buffers.iter().try_for_each(|buffer| unfilled.write_all(buffer))?;
-        match rustix::io::pwrite(&self.0, bytes, position) {
+        match rustix::io::pwrite(&self.descriptor, bytes, position) {
             // The write is not aligned for this disk. It and all later ones go through the page cache.
             Err(Errno::INVAL | Errno::OPNOTSUPP) => {
-                rustix::fs::fcntl_setfl(&self.0, OFlags::empty())?;
-                Ok(rustix::io::pwrite(&self.0, bytes, position)?)
+                rustix::fs::fcntl_setfl(&self.descriptor, OFlags::empty())?;
+                self.is_direct_io_refused.store(true, Relaxed);
+                Ok(rustix::io::pwrite(&self.descriptor, bytes, position)?)
             }
             written => Ok(written?),
         }
     }
 
+    fn is_direct_io_refused(&self) -> bool {
+        self.is_direct_io_refused.load(Relaxed)
+    }
+
     fn set_len(&self, length: u64) -> io::Result<()> {
-        Ok(rustix::fs::ftruncate(&self.0, length)?)
+        Ok(rustix::fs::ftruncate(&self.descriptor, length)?)
     }
 
     fn reserve(&self, _position: u64, _length: u64) {}
 
     fn sync(&self) -> io::Result<()> {
-        Ok(rustix::io::retry_on_intr(|| rustix::fs::fdatasync(&self.0))?)
+        Ok(rustix::io::retry_on_intr(|| rustix::fs::fdatasync(&self.descriptor))?)
     }
 }
 
@@ -111,6 +124,19 @@ mod tests {
             write_all_at(&*file, &mut [head, rest].map(IoSlice::new), range.start as u64).unwrap();
             file.sync().unwrap();
             assert!(std::fs::read(&path).unwrap() == expected, "{range:?}");
+        }
+    }
+
+    /// Whether a single byte is refused depends on the file system.
+    #[test]
+    fn a_file_knows_whether_it_still_has_direct_io() {
+        use super::{LogFile, OFlags, UncachedFile};
+        let folder = tempfile::tempdir().unwrap();
+        let file = UncachedFile::create(&folder.path().join("file")).unwrap();
+        for length in [4096, 1] {
+            file.write_at(&[IoSlice::new(&vec![1; length])], 0).unwrap();
+            let flags = rustix::fs::fcntl_getfl(&file.descriptor).unwrap();
+            assert_ne!(file.is_direct_io_refused(), flags.contains(OFlags::DIRECT), "{length}");
         }
     }
 
