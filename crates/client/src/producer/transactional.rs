@@ -134,7 +134,10 @@ impl Producer {
         let promise = {
             let mut accumulator = self.shared.lock();
             let transactions = accumulator.transactions().expect("init_transactions made it so");
-            transactions.send_offsets(offsets.into_iter().collect_map(), group.clone())?
+            let promise = transactions.send_offsets(offsets.into_iter().collect_map(), group.clone())?;
+            // The commit usually follows, and would wait for these batches.
+            accumulator.close_open();
+            promise
         };
         self.shared.wake.notify_one();
         self.confirmed(&promise).await
@@ -266,7 +269,13 @@ impl Transaction<'_> {
         self.producer.stats()
     }
 
-    /// Commits offsets of a consumer group as part of the transaction.
+    /// Sends all queued records, and waits until each is delivered or has failed. A failure shows in the record's
+    /// [`Delivery`], and in the next send or commit.
+    pub async fn flush(&self) {
+        let _ = self.producer.flush().await;
+    }
+
+    /// Commits offsets of a consumer group as part of the transaction. Queued records are sent meanwhile.
     ///
     /// Pass the result of [`Consumer::group_metadata`](crate::Consumer::group_metadata) as `group`. If another member
     /// has taken over the partitions, the commit fails. If this call is dropped, the offsets are still committed with
@@ -313,6 +322,11 @@ impl OwnedTransaction {
     /// Returns counters of what the producer has done. See [`Producer::stats`].
     pub fn stats(&self) -> Stats {
         self.producer.stats()
+    }
+
+    /// See [`Transaction::flush`].
+    pub async fn flush(&self) {
+        let _ = self.producer.producer.flush().await;
     }
 
     /// See [`Transaction::send_offsets`].

@@ -235,6 +235,28 @@ async fn a_later_producer_of_the_same_id_fences_the_earlier() {
 
 #[tokio::test]
 #[ignore = "needs a cluster; run by cargo xtask interop client"]
+async fn a_flush_and_offsets_send_the_records_that_linger() {
+    let cluster = environment::cluster().await;
+    let topic = topic(&cluster, "linger").await;
+    let config =
+        Config { transactional_id: Some(topic.clone()), linger: Duration::MAX, ..Default::default() };
+    let mut producer = Producer::new(&cluster, config).init_transactions().await.unwrap();
+    let transaction = producer.begin().await.unwrap();
+    let record = Record { topic: &topic, value: Some(b"x"), ..Default::default() };
+    let first = transaction.send(record).await.unwrap();
+    transaction.flush().await;
+    first.outcome().unwrap().unwrap();
+    let second = transaction.send(record).await.unwrap();
+    let offset = CommittedOffset { offset: 1, leader_epoch: -1, metadata: String::new() };
+    let offsets = [(TopicPartition::new(topic.as_str(), 0), offset)];
+    transaction.send_offsets(offsets, &GroupMetadata::of_group(&topic)).await.unwrap();
+    second.wait().await.unwrap();
+    transaction.commit().await.unwrap();
+    assert_eq!(committed(&cluster, &topic).await, ["x", "x"]);
+}
+
+#[tokio::test]
+#[ignore = "needs a cluster; run by cargo xtask interop client"]
 async fn offsets_are_committed_with_the_records() {
     let cluster = environment::cluster().await;
     let topic = topic(&cluster, "offsets").await;
