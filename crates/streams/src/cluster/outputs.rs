@@ -148,8 +148,7 @@ impl Outputs {
         Ok(logged)
     }
 
-    /// Waits until everything is delivered that is not part of a transaction. Returns why that must be repeated later, if
-    /// it must.
+    /// Waits until everything is delivered. Returns why that must be repeated later, if it must.
     pub(crate) async fn flush(&self) -> Result<Option<client::Error>, client::Error> {
         match self.channel.flush().await {
             Ok(flushed) => flushed.map(|()| None),

@@ -110,11 +110,16 @@ impl Channel {
         Ok(flushed.and(delivery.wait().await).map(|_| delivery))
     }
 
-    /// The outer error says that the session has lapsed, so that the producer holds the records back.
+    /// The outer error says that the session has lapsed, so that the producer holds the records back. In a transaction,
+    /// a failure is left to the next send or commit.
     pub(super) async fn flush(&self) -> Result<Result<(), client::Error>, client::Error> {
         match &self.writer {
             Writer::Plain(producer) => self.during_session(producer.flush()).await,
-            _ => Ok(Ok(())),
+            Writer::Open(transaction) => {
+                transaction.flush().await;
+                Ok(Ok(()))
+            }
+            Writer::Idle(_) | Writer::Closed => Ok(Ok(())),
         }
     }
 
