@@ -8,15 +8,17 @@ mod control;
 mod execution;
 mod fallback;
 mod pushdown;
+mod rights_watch;
 mod scan;
 mod sessions;
 mod tables;
 mod topic_read;
 mod view_scan;
 
-pub(super) use control::{Control, RightsWatch, error_of};
+pub(super) use control::{Control, error_of};
 pub(super) use execution::Execution;
 pub use fallback::is_adhoc_query;
+pub(super) use rights_watch::RightsWatch;
 pub(super) use sessions::SessionEntry;
 pub(super) use tables::columns_of;
 
@@ -47,6 +49,7 @@ pub(super) struct AdHocQueries {
     turns: Arc<Semaphore>,
     http_threads: Arc<Semaphore>,
     tables: tables::TableCache,
+    rights_watches: rights_watch::DelayedTasks,
     pub sessions: sessions::Sessions,
     pub counters: Counters,
 }
@@ -75,6 +78,7 @@ impl AdHocQueries {
             turns: Arc::new(Semaphore::new(threads)),
             http_threads: Arc::new(Semaphore::new(fallback::MAX_THREADS)),
             tables: Default::default(),
+            rights_watches: Default::default(),
             sessions: Default::default(),
             counters: Counters::default(),
         }

@@ -16,7 +16,6 @@ use std::{
 use tokio::{
     runtime::Handle,
     sync::{OwnedSemaphorePermit, Semaphore},
-    task::AbortHandle,
 };
 use web::{Denial, StatusCode};
 
@@ -181,32 +180,7 @@ impl Control {
     }
 }
 
-/// Checks again and again that a caller still has the rights that were required, until it is dropped.
-pub(in crate::server) struct RightsWatch(Option<(AbortHandle, Arc<OnceLock<Denial>>)>);
-
-impl RightsWatch {
-    pub(in crate::server) fn start(server: &Server) -> Self {
-        Self((!server.1.is_unrestricted()).then(|| {
-            let denial = Arc::new(OnceLock::new());
-            let (caller, found) = (server.1.clone(), Arc::clone(&denial));
-            let watch: crate::server::BoxFuture<'static, ()> =
-                Box::pin(async move { drop(found.set(caller.revoked().await)) });
-            (tokio::spawn(watch).abort_handle(), denial)
-        }))
-    }
-
-    pub(in crate::server) fn check(&self) -> Result<()> {
-        self.0.as_ref().and_then(|(_, denial)| denial.get()).map_or(Ok(()), |denial| Err(denied(denial)))
-    }
-}
-
-impl Drop for RightsWatch {
-    fn drop(&mut self) {
-        self.0.iter().for_each(|(task, _)| task.abort());
-    }
-}
-
-fn denied(denial: &Denial) -> Error {
+pub(super) fn denied(denial: &Denial) -> Error {
     let code = match denial.status() {
         StatusCode::UNAUTHORIZED => codes::INVALID_PASSWORD,
         StatusCode::FORBIDDEN => codes::INSUFFICIENT_PRIVILEGE,
