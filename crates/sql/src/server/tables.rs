@@ -180,22 +180,23 @@ impl StoreRead {
 
     /// Reads a batch from the active tasks, or else from standbys.
     async fn fill(&mut self) -> Result<(), QueryError> {
-        match self.fill_from(self.store.clone()).await {
+        match self.fill_from(None).await {
             Err(QueryError::Unavailable { .. }) => {
-                self.fill_from(self.store.clone().with_standbys(self.max_standby_lag)).await
+                self.fill_from(Some(self.store.clone().with_standbys(self.max_standby_lag))).await
             }
             filled => filled,
         }
     }
 
     /// After a failure, the next call goes on behind the last key.
-    async fn fill_from(&mut self, store: Store) -> Result<(), QueryError> {
+    async fn fill_from(&mut self, with_standbys: Option<Store>) -> Result<(), QueryError> {
+        let store = with_standbys.as_ref().unwrap_or(&self.store);
         while self.entries.len() <= BATCH
             && let Some(span) = self.spans.front_mut()
         {
             let found = match (self.scan.take(), span.only_key()) {
                 (None, Some(key)) => {
-                    let found = look_up(&store, key, self.table.is_aggregate).await?;
+                    let found = look_up(store, key, self.table.is_aggregate).await?;
                     self.spans.pop_front();
                     found
                 }
@@ -226,7 +227,7 @@ impl StoreRead {
 
 /// Finds a key. It lies where the producer of the query's input has put it, which need not be the partition of its hash.
 async fn look_up(store: &Store, key: &Bytes, is_in_one_partition: bool) -> Result<Vec<Entry>, QueryError> {
-    if is_in_one_partition && let Some(entry) = store.key(key).next().await? {
+    if is_in_one_partition && let Some(entry) = store.entry(key).await? {
         return Ok(vec![entry]);
     }
     store.clone().in_all_partitions().key(key).take(usize::MAX).await

@@ -152,7 +152,11 @@ async fn each_instance_answers_for_every_kind_of_store() {
         let here = counts.clone().in_local_partitions().all().take(100).await.unwrap();
         assert_eq!(here.len(), application.store("counts", Str, I64).unwrap().entries().unwrap().len());
         assert!((1..KEYS.len()).contains(&here.len()));
-        let raw = queries.raw_store("counts").unwrap().get(&"a".into()).await.unwrap();
+        let store = queries.raw_store("counts").unwrap();
+        for key in ["a".into(), "no such key".into()] {
+            assert_eq!(store.entry(&key).await.unwrap(), store.key(&key).next().await.unwrap());
+        }
+        let raw = store.get(&"a".into()).await.unwrap();
         assert_eq!(raw.unwrap(), 3_i64.to_be_bytes()[..]);
 
         let minutes = queries.store("minutes", Str, I64).unwrap();

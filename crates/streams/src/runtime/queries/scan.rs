@@ -2,7 +2,7 @@
 
 use super::{
     Queries, QueryError,
-    local::{PageRequest, QueriedStore},
+    local::{PageRequest, PageResponse, QueriedStore},
     routing,
 };
 use crate::{
@@ -120,20 +120,11 @@ impl<K: Datum, V: Datum> Scan<K, V> {
             undecoded => undecoded,
         };
         let Some(merged) = next else { return Ok(None) };
-        let decoded = without_waiting(|| self.decode(&merged));
+        let decoded = without_waiting(|| decode_entry(&self.format, &merged));
         if decoded.as_ref().is_err_and(QueryError::is_retriable) {
             self.undecoded = Some(merged);
         }
         decoded.map(Some)
-    }
-
-    fn decode(&self, merged: &Merged) -> Result<StoreEntry<K, V>, QueryError> {
-        let (entry, partition, lag) = (&merged.0, merged.1, merged.2);
-        let Format { name, keys, values } = &self.format;
-        let key = decode(keys, name, &entry.key).map_err(|failure| QueryError::serde(name, failure))?;
-        let value = decode(values, name, &entry.value).map_err(|failure| QueryError::serde(name, failure))?;
-        let (timestamp, start, end) = (entry.timestamp, entry.start, entry.end);
-        Ok(StoreEntry { key, value, timestamp, start, end, partition, lag })
     }
 
     /// Returns the first entries, up to `limit`.
@@ -145,6 +136,18 @@ impl<K: Datum, V: Datum> Scan<K, V> {
         }
         Ok(entries)
     }
+}
+
+pub(super) fn decode_entry<K: Datum, V: Datum>(
+    format: &Format<K, V>,
+    merged: &Merged,
+) -> Result<StoreEntry<K, V>, QueryError> {
+    let (entry, partition, lag) = (&merged.0, merged.1, merged.2);
+    let Format { name, keys, values } = format;
+    let key = decode(keys, name, &entry.key).map_err(|failure| QueryError::serde(name, failure))?;
+    let value = decode(values, name, &entry.value).map_err(|failure| QueryError::serde(name, failure))?;
+    let (timestamp, start, end) = (entry.timestamp, entry.start, entry.end);
+    Ok(StoreEntry { key, value, timestamp, start, end, partition, lag })
 }
 
 impl<K, V> fmt::Debug for Scan<K, V> {
@@ -266,6 +269,32 @@ impl Merge {
 }
 
 impl Source {
+    /// Reads a key from this instance, without the buffers of a merge. Returns `None` if that takes a scan: the key can have
+    /// several entries, or its partition is not served here.
+    pub(super) fn look_up_here(&self, key: Bytes) -> Option<Result<Option<Merged>, QueryError>> {
+        let shared = self.queries.shared().ok().filter(|_| matches!(self.partitions, Partitions::ByKey))?;
+        let partition = self.store.partition_of(&shared, &key);
+        let request = PageRequest {
+            store: self.store.clone(),
+            partition,
+            selection: Selection {
+                keys: KeyRange::key(key),
+                times: i64::MIN..=i64::MAX,
+                order: Order::Ascending,
+            },
+            after: None,
+            max_bytes: MAX_PAGE_BYTES,
+            max_lag: self.max_lag,
+        };
+        match request.is_lookup().then(|| request.read(&shared))? {
+            Ok(PageResponse::Page { mut page, lag }) => {
+                Some(Ok(page.entries.pop().map(|entry| (entry, partition, lag))))
+            }
+            Ok(PageResponse::NotServed(_)) => None,
+            Err(error) => Some(Err(QueryError::State(error.into()))),
+        }
+    }
+
     /// The partitions in which these keys are looked for.
     fn partitions(&self, keys: &KeyRange) -> Result<Vec<i32>, QueryError> {
         let shared = self.queries.shared()?;

@@ -1,9 +1,9 @@
 //! A store as queries see it: with the types of its keys and values, and over all instances.
 
 use super::{
-    Queries, QueryError, Scan,
+    Queries, QueryError, Scan, StoreEntry,
     local::QueriedStore,
-    scan::{Partitions, Source},
+    scan::{Partitions, Source, decode_entry},
 };
 use crate::{
     model::{ids::Host, record::Datum, serde::waiting::without_waiting},
@@ -106,7 +106,16 @@ impl<K: Datum, V: Datum> QueryStore<K, V> {
                 .store
                 .invalid("it has windows, so a key has many values; use `key` or `get_at`"));
         }
-        Ok(self.key(key).next().await?.map(|entry| entry.value))
+        Ok(self.entry(key).await?.map(|entry| entry.value))
+    }
+
+    /// Returns the first entry that [`key`](Self::key) would give. In a key-value store, it costs less than that scan.
+    pub async fn entry(&self, key: &K) -> Result<Option<StoreEntry<K, V>>, QueryError> {
+        let key = self.encode(key)?;
+        if let Some(found) = self.source.look_up_here(key.clone()) {
+            return found?.map(|found| without_waiting(|| decode_entry(&self.format, &found))).transpose();
+        }
+        self.scan(Ok(KeyRange::key(key))).next().await
     }
 
     /// Returns the value that a key of a versioned store had at a time, that of its window which starts at that time, or
