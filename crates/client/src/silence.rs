@@ -82,6 +82,7 @@ impl SilenceDetector {
                 let gone =
                     suspects.iter().copied().find(|id| self.state().witnesses.is_gone(now, *id, since));
                 if let Some(gone) = gone {
+                    self.learn_brokers(since);
                     return self.remove(gone, now);
                 }
                 let mut others: Vec<_> =
@@ -97,6 +98,19 @@ impl SilenceDetector {
                 let _ = timeout(interval, probed).await;
             }
         })
+    }
+
+    /// Adds the brokers that witnesses have named. Otherwise a client that needs no new metadata would lose a witness with each
+    /// failover, although that broker has come back.
+    fn learn_brokers(&self, since: Instant) {
+        let named = self.state().witnesses.named_brokers(since);
+        let mut metadata = self.metadata.write().expect("nothing panics while it holds this lock");
+        for broker in named {
+            // Without any broker, the client is starting over from the bootstrap addresses.
+            if !metadata.brokers.is_empty() && !metadata.brokers.contains_key(&broker.id) {
+                Arc::make_mut(&mut *metadata).brokers.insert(broker.id, broker);
+            }
+        }
     }
 
     /// Keeps further requests away from a broker, until metadata names it again.

@@ -46,6 +46,7 @@ impl Brokers {
     /// Silences broker 1, and checks that the call waits until the cluster has removed it.
     async fn remove_during<T>(&self, call: impl Future<Output = T>) -> T {
         self.is_silent.store(true, Relaxed);
+        let others = self.members.lock().unwrap().len() - 1;
         let remove = async {
             while self.probes.load(Relaxed) < 2 {
                 sleep(Duration::from_millis(10)).await;
@@ -55,7 +56,7 @@ impl Brokers {
         };
         tokio::select! {
             result = call => {
-                assert_eq!(self.members.lock().unwrap().len(), 1, "a member of the cluster was given up");
+                assert_eq!(self.members.lock().unwrap().len(), others, "a member of the cluster was given up");
                 result
             }
             _ = timeout(Duration::from_secs(60), remove) => panic!("the call still waits"),
@@ -97,6 +98,15 @@ async fn requests_that_may_wait_for_long_fail_as_soon_as_their_broker_has_left()
     let results = brokers.remove_during(async { tokio::join!(wait(&first), wait(&second)) }).await;
     assert!(results.0.unwrap_err().is_retriable() && results.1.unwrap_err().is_retriable());
     assert_eq!(brokers.witness_connections.load(Relaxed), 1, "clients share the probes");
+}
+
+#[tokio::test]
+async fn a_broker_that_has_come_back_is_a_witness_of_the_next_failover() {
+    let (brokers, cluster) = start().await;
+    let (host, port) = ("127.0.0.1".into(), brokers.listen(3).await.port.into());
+    brokers.members.lock().unwrap().push(MetadataResponseBroker { node_id: 3, host, port, rack: None });
+    brokers.remove_during(cluster.node(NodeId(1))).await.unwrap_err();
+    assert_eq!(Vec::from_iter(cluster.metadata().brokers.keys().map(|id| id.0)), [2, 3]);
 }
 
 #[tokio::test]

@@ -1,5 +1,5 @@
 //! Pure: which broker to ask about a silent one and when, and what the responses prove.
-use crate::{Metadata, Partition, Topic};
+use crate::{Broker, Metadata, Partition, Topic};
 use base::NodeId;
 use std::{
     collections::HashMap,
@@ -124,6 +124,11 @@ impl Witnesses {
             let is_out_of_sync = partitions.peek().is_some() && partitions.all(|it| !it.isr.contains(&id));
             (is_out_of_sync || !response.brokers.contains_key(&id)).then_some(witness)
         })
+    }
+
+    /// Returns the brokers in the responses of all witnesses.
+    pub(super) fn named_brokers(&self, since: Instant) -> Vec<Broker> {
+        self.responses(since).flat_map(|(_, response)| response.brokers.values().cloned()).collect()
     }
 
     /// Earlier probes do not count, because the broker may have come back.
