@@ -334,7 +334,7 @@ impl Sender {
         let SourceRecord { record, partition, offset } = record;
         let (letters, from) = (self.dead_letters.as_ref(), (&partition, offset.as_ref()));
         let sent = match preparation::prepare(&mut self.context, letters, record, from).await? {
-            Preparation::Ready(record, encoded) => {
+            Preparation::Ready(record) => {
                 if *record.topic == *self.offsets.topic() {
                     return Err(Error::new(
                         "Source tasks may not produce to their own offsets topics when exactly-once support is enabled",
@@ -343,15 +343,9 @@ impl Sender {
                 if self.topics.prepare(&record.topic).await? {
                     self.context.report_topic(&record.topic);
                 }
-                let headers: Vec<_> = encoded.headers.iter().map(header).collect();
-                let sent = self.writer.transaction().await.map_err(failed)?.send(client::producer::Record {
-                    topic: &record.topic,
-                    partition: record.partition,
-                    timestamp: record.timestamp,
-                    key: encoded.key.as_deref(),
-                    value: encoded.value.as_deref(),
-                    headers: &headers,
-                });
+                let headers: Vec<_> = record.encoded.headers.iter().map(header).collect();
+                let sent =
+                    self.writer.transaction().await.map_err(failed)?.send(record.for_producer(&headers));
                 let refused = |error| {
                     let what = place(&partition, offset.as_ref());
                     Error::new(format!("cannot send {what}, so its transaction is aborted"))
@@ -363,7 +357,7 @@ impl Sender {
                 if let Some(sent) = &mut self.sent {
                     sent.push((partition.clone(), offset.clone(), delivery.clone()));
                 }
-                Some((delivery, encoded.size()))
+                Some((delivery, record.encoded.size()))
             }
             Preparation::Dropped => None,
             Preparation::Refused(letter) => {

@@ -6,7 +6,6 @@ pub(crate) mod preparation;
 
 use super::{
     budget::Permit,
-    chain::EncodedRecord,
     dead_letters::{DeadLetter, DeadLetters, RetainedRecord, is_too_large},
     delivery::Deliveries,
     failures::{Failure, Stage},
@@ -18,14 +17,14 @@ use super::{
 use crate::{
     Error, Result,
     connector::SourceTask,
-    record::{Document, Record, SourceOffset, SourceOffsets, SourcePartition, SourceRecord, WrittenRecord},
+    record::{Document, SourceOffset, SourceOffsets, SourcePartition, SourceRecord, WrittenRecord},
     transactions::ExactlyOnceSupport,
 };
 use client::{
     Producer,
     producer::{Delivery, Header},
 };
-use preparation::{Preparation, letter, unsent};
+use preparation::{Preparation, PreparedRecord, letter};
 use std::{sync::Arc, time::Duration};
 use tokio::{
     select,
@@ -249,7 +248,7 @@ impl Sender {
         for SourceRecord { record, partition, offset } in records {
             let (letters, from) = (self.dead_letters.as_ref(), (&partition, offset.as_ref()));
             let done = preparation::prepare(&mut self.context, letters, record, from).await?;
-            let own = if let Preparation::Ready(_, encoded) = &done { encoded.size() } else { 0 };
+            let own = if let Preparation::Ready(record) = &done { record.encoded.size() } else { 0 };
             size += OVERHEAD + own;
             prepared.push((done, partition, offset));
         }
@@ -257,9 +256,9 @@ impl Sender {
         let mut passed = Vec::new();
         for (done, partition, offset) in prepared {
             let delivery = match done {
-                Preparation::Ready(record, encoded) => {
+                Preparation::Ready(record) => {
                     self.pass(&mut passed).await?;
-                    self.send(record, encoded, (&partition, offset.as_ref()), &memory).await?
+                    self.send(record, (&partition, offset.as_ref()), &memory).await?
                 }
                 Preparation::Dropped => None,
                 Preparation::Refused(letter) => {
@@ -284,26 +283,17 @@ impl Sender {
     /// Hands a record to the producer. `None` if that refused it and it may be skipped.
     async fn send(
         &mut self,
-        record: Record,
-        encoded: EncodedRecord,
+        record: PreparedRecord,
         (partition, offset): (&SourcePartition, Option<&SourceOffset>),
         memory: &Arc<Permit>,
     ) -> Result<Option<InFlightRecord>> {
         if self.topics.prepare(&record.topic).await? {
             self.context.report_topic(&record.topic);
         }
-        let headers: Vec<_> = encoded.headers.iter().map(header).collect();
-        let sent = self.producer.send(client::producer::Record {
-            topic: &record.topic,
-            partition: record.partition,
-            timestamp: record.timestamp,
-            key: encoded.key.as_deref(),
-            value: encoded.value.as_deref(),
-            headers: &headers,
-        });
-        let sent = sent.await;
+        let headers: Vec<_> = record.encoded.headers.iter().map(header).collect();
+        let sent = self.producer.send(record.for_producer(&headers)).await;
         let has_letters = self.dead_letters.is_some();
-        let unsent = has_letters.then(|| unsent(&record, encoded, partition, offset));
+        let unsent = has_letters.then(|| record.retain((partition, offset)));
         match sent {
             Ok(delivery) => {
                 self.context.sent(offset.is_some());

@@ -11,18 +11,57 @@ use crate::{
         task::Context,
     },
 };
+use client::producer::{self, Header};
+use std::sync::Arc;
 
 /// Where a record is in its source.
 type Origin<'a> = (&'a SourcePartition, Option<&'a SourceOffset>);
 
 /// What became of a record before it could be sent.
 pub(crate) enum Preparation {
-    Ready(Record, EncodedRecord),
+    Ready(PreparedRecord),
     /// A transformation dropped it.
     Dropped,
     /// It is skipped. Its dead letter is sent behind the records before it, and before those behind it. So nothing is repeated again
     /// and again if it cannot be written.
     Refused(Option<DeadLetter>),
+}
+
+/// What the producer needs of a record. The decoded data is freed at once, while it is still in the processor's cache.
+pub(crate) struct PreparedRecord {
+    pub(crate) topic: Arc<str>,
+    partition: Option<i32>,
+    timestamp: Option<i64>,
+    pub(crate) encoded: EncodedRecord,
+}
+
+impl PreparedRecord {
+    fn new(record: &Record, encoded: EncodedRecord) -> Self {
+        Self {
+            topic: record.topic.clone(),
+            partition: record.partition,
+            timestamp: record.timestamp,
+            encoded,
+        }
+    }
+
+    /// `headers` are its own, in the producer's form.
+    pub(crate) fn for_producer<'a>(&'a self, headers: &'a [Header<'a>]) -> producer::Record<'a> {
+        producer::Record {
+            topic: &self.topic,
+            partition: self.partition,
+            timestamp: self.timestamp,
+            key: self.encoded.key.as_deref(),
+            value: self.encoded.value.as_deref(),
+            headers,
+        }
+    }
+
+    /// Keeps it for a dead letter.
+    pub(super) fn retain(self, from: Origin<'_>) -> RetainedRecord {
+        let Self { topic, partition, timestamp, encoded } = self;
+        RetainedRecord { topic, partition, timestamp, encoded, from: (from.0.clone(), from.1.cloned()) }
+    }
 }
 
 pub(crate) async fn prepare(
@@ -41,7 +80,7 @@ pub(crate) async fn prepare(
     }
     let (record, failure) = match transformed {
         Ok(Some(record)) => match context.repeat(|chain| chain.encode(&record)).await {
-            Ok(encoded) => return Ok(Preparation::Ready(record, encoded)),
+            Ok(encoded) => return Ok(Preparation::Ready(PreparedRecord::new(&record, encoded))),
             Err(failure) => (Some(record), failure),
         },
         Ok(None) => return Ok(Preparation::Dropped),
@@ -71,7 +110,7 @@ fn letter_of(
     context: &Context,
     dead_letters: Option<&DeadLetters>,
     record: &Record,
-    (partition, offset): Origin<'_>,
+    from: Origin<'_>,
     failure: &Failure,
 ) -> Option<DeadLetter> {
     let queue = dead_letters?.topic.as_str();
@@ -79,7 +118,7 @@ fn letter_of(
     let is_foreign = !context.guard.has(web::Operation::Write.on_topic(&*record.topic));
     let renamed = is_foreign.then(|| Record { topic: queue.into(), ..record.clone() });
     let encoded = context.chain.encode_or_describe(renamed.as_ref().unwrap_or(record));
-    letter(context, dead_letters, &unsent(record, encoded, partition, offset), failure)
+    letter(context, dead_letters, &PreparedRecord::new(record, encoded).retain(from), failure)
 }
 
 /// Makes a dead letter of a record, if records may be skipped.
@@ -91,19 +130,4 @@ pub(crate) fn letter(
 ) -> Option<DeadLetter> {
     let dead_letters = dead_letters.filter(|_| context.policy.skips)?;
     Some(dead_letters.of_source(&context.id, record, failure))
-}
-
-pub(crate) fn unsent(
-    record: &Record,
-    encoded: EncodedRecord,
-    partition: &SourcePartition,
-    offset: Option<&SourceOffset>,
-) -> RetainedRecord {
-    RetainedRecord {
-        topic: record.topic.clone(),
-        partition: record.partition,
-        timestamp: record.timestamp,
-        encoded,
-        from: (partition.clone(), offset.cloned()),
-    }
 }
