@@ -188,13 +188,13 @@ impl RowSchema {
         let fields = self.schema.fields().map_or(&[][..], |fields| fields);
         let mut values = Vec::with_capacity(fields.len());
         for (field, &(position, timestamp)) in fields.iter().zip(&self.columns) {
-            let cell = row.get(position).cloned().unwrap_or(Cell::Null);
+            let cell = row.get(position).unwrap_or(&Cell::Null);
             if matches!(row.get(position), Some(Cell::Null)) && !field.schema.is_optional() {
-                let mismatch = TypeMismatch::new(&cell, "that it declares, which is NOT NULL");
+                let mismatch = TypeMismatch::new(cell, "that it declares, which is NOT NULL");
                 return Err(FieldMismatch { column: field.name.to_string(), mismatch });
             }
-            let instant = if timestamp { cell.instant(&mapping.zone) } else { None };
-            let cell = instant.map_or(cell, Cell::Instant);
+            let instant = if timestamp { cell.instant(&mapping.zone).map(Cell::Instant) } else { None };
+            let cell = instant.as_ref().unwrap_or(cell);
             let value = cell::to_value(cell, &field.schema, mapping.granularity, &mapping.zone);
             values
                 .push(value.map_err(|mismatch| FieldMismatch { column: field.name.to_string(), mismatch })?);

@@ -67,7 +67,7 @@ impl Granularity {
 
 /// Makes the record's value of a cell. `schema` is what the column has in records.
 pub(crate) fn to_value(
-    cell: Cell,
+    cell: &Cell,
     schema: &Schema,
     granularity: Granularity,
     zone: &Zone,
@@ -75,56 +75,55 @@ pub(crate) fn to_value(
     use schema::data::{Kind as Target, Logical, Rounding};
     let mismatch = |cell: &Cell| TypeMismatch::new(cell, schema.name().unwrap_or(schema.kind().name()));
     if let Some(logical) = schema.logical() {
-        return Ok(match (logical, &cell) {
+        return Ok(match (logical, cell) {
             (_, Cell::Null) => Value::Null,
             (Logical::Decimal { scale }, _) => {
-                let number = to_decimal(&cell).ok_or_else(|| mismatch(&cell))?;
+                let number = to_decimal(cell).ok_or_else(|| mismatch(cell))?;
                 // Java's drivers round half up.
-                Value::from(number.round(scale, Rounding::HalfUp).ok_or_else(|| mismatch(&cell))?)
+                Value::from(number.round(scale, Rounding::HalfUp).ok_or_else(|| mismatch(cell))?)
             }
             (Logical::Date, Cell::Date(days)) => Value::Date(*days),
             (Logical::Date, Cell::Text(text)) if text.len() == 10 => match parse_time(text) {
                 Some(Cell::Local(at)) => {
-                    Value::Date(i32::try_from(at.div_euclid(DAY)).map_err(|_| mismatch(&cell))?)
+                    Value::Date(i32::try_from(at.div_euclid(DAY)).map_err(|_| mismatch(cell))?)
                 }
-                _ => return Err(mismatch(&cell)),
+                _ => return Err(mismatch(cell)),
             },
             (Logical::Date, _) => {
-                let local = cell.instant(zone).map(|at| zone.to_local(at)).ok_or_else(|| mismatch(&cell))?;
-                Value::Date(i32::try_from(local.div_euclid(DAY)).map_err(|_| mismatch(&cell))?)
+                let local = cell.instant(zone).map(|at| zone.to_local(at)).ok_or_else(|| mismatch(cell))?;
+                Value::Date(i32::try_from(local.div_euclid(DAY)).map_err(|_| mismatch(cell))?)
             }
             (Logical::Time, _) => {
-                let micros = cell.time().ok_or_else(|| mismatch(&cell))?;
-                Value::Time(i32::try_from(micros.div_euclid(1000)).map_err(|_| mismatch(&cell))?)
+                let micros = cell.time().ok_or_else(|| mismatch(cell))?;
+                Value::Time(i32::try_from(micros.div_euclid(1000)).map_err(|_| mismatch(cell))?)
             }
-            (Logical::Timestamp, _) => cell
-                .instant(zone)
-                .and_then(|at| granularity.value(at, zone))
-                .ok_or_else(|| mismatch(&cell))?,
+            (Logical::Timestamp, _) => {
+                cell.instant(zone).and_then(|at| granularity.value(at, zone)).ok_or_else(|| mismatch(cell))?
+            }
         });
     }
     let integer = |cell: &Cell| to_integer(cell).ok_or_else(|| mismatch(cell));
     Ok(match (schema.kind(), cell) {
         (_, Cell::Null) => Value::Null,
-        (Target::Boolean, Cell::Boolean(value)) => Value::Boolean(value),
-        (Target::Boolean, cell) => Value::Boolean(integer(&cell)? != 0),
-        (Target::Int8, cell) => Value::Int8(integer(&cell)?.try_into().map_err(|_| mismatch(&cell))?),
-        (Target::Int16, cell) => Value::Int16(integer(&cell)?.try_into().map_err(|_| mismatch(&cell))?),
-        (Target::Int32, cell) => Value::Int32(integer(&cell)?.try_into().map_err(|_| mismatch(&cell))?),
+        (Target::Boolean, Cell::Boolean(value)) => Value::Boolean(*value),
+        (Target::Boolean, cell) => Value::Boolean(integer(cell)? != 0),
+        (Target::Int8, cell) => Value::Int8(integer(cell)?.try_into().map_err(|_| mismatch(cell))?),
+        (Target::Int16, cell) => Value::Int16(integer(cell)?.try_into().map_err(|_| mismatch(cell))?),
+        (Target::Int32, cell) => Value::Int32(integer(cell)?.try_into().map_err(|_| mismatch(cell))?),
         (Target::Int64 | Target::String, cell @ (Cell::Instant(_) | Cell::Local(_)))
             if granularity != Granularity::Logical =>
         {
-            cell.instant(zone).and_then(|at| granularity.value(at, zone)).ok_or_else(|| mismatch(&cell))?
+            cell.instant(zone).and_then(|at| granularity.value(at, zone)).ok_or_else(|| mismatch(cell))?
         }
-        (Target::Int64, cell) => Value::Int64(integer(&cell)?),
+        (Target::Int64, cell) => Value::Int64(integer(cell)?),
         #[expect(clippy::cast_possible_truncation, reason = "the column has single precision")]
-        (Target::Float32, cell) => Value::Float32(to_float(&cell).ok_or_else(|| mismatch(&cell))? as f32),
-        (Target::Float64, cell) => Value::Float64(to_float(&cell).ok_or_else(|| mismatch(&cell))?),
-        (Target::String, Cell::Text(text)) => Value::String(text),
+        (Target::Float32, cell) => Value::Float32(to_float(cell).ok_or_else(|| mismatch(cell))? as f32),
+        (Target::Float64, cell) => Value::Float64(to_float(cell).ok_or_else(|| mismatch(cell))?),
+        (Target::String, Cell::Text(text)) => Value::String(text.clone()),
         (Target::String, cell) => Value::string(cell.to_string()),
-        (Target::Bytes, Cell::Bytes(bytes)) => Value::Bytes(bytes),
-        (Target::Bytes, Cell::Text(text)) => Value::Bytes(text.into_blob()),
-        (_, cell) => return Err(mismatch(&cell)),
+        (Target::Bytes, Cell::Bytes(bytes)) => Value::Bytes(bytes.clone()),
+        (Target::Bytes, Cell::Text(text)) => Value::Bytes(text.clone().into_blob()),
+        (_, cell) => return Err(mismatch(cell)),
     })
 }
 

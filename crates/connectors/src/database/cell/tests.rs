@@ -155,7 +155,7 @@ fn numbers_count_what_their_schema_says() {
 fn rows_become_values() {
     let utc = Zone::new(TimeZone::UTC);
     let check = |cell: Cell, schema: &Schema, granularity: Granularity, expected: Value| {
-        assert_eq!(to_value(cell, schema, granularity, &utc), Ok(expected));
+        assert_eq!(to_value(&cell, schema, granularity, &utc), Ok(expected));
     };
     let logical = Granularity::Logical;
     check(Cell::Integer(1), &Schema::int16(), logical, Value::Int16(1));
@@ -175,7 +175,7 @@ fn rows_become_values() {
     check(Cell::Integer(1000), &Schema::timestamp(), logical, Value::Timestamp(1000));
     check(Cell::Text("1970-01-02".into()), &Schema::date(), logical, Value::Date(1));
     check(Cell::Text("01:00".into()), &Schema::time(), logical, Value::Time(3_600_000));
-    let mismatch = to_value(Cell::Integer(300), &Schema::int8(), logical, &utc);
+    let mismatch = to_value(&Cell::Integer(300), &Schema::int8(), logical, &utc);
     assert_eq!(
         mismatch.map_err(|error| error.to_string()),
         Err("the value `300` does not fit the type INT8".into())
