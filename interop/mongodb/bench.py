@@ -38,7 +38,7 @@ def measure(name: str, rows: int, runs: int, kinds: list[str]) -> None:
         sources = {"stream": source, "copy": database.source("d"), "debezium-snapshot": debezium}
         sources["debezium-stream"] = debezium | {"snapshot.mode": "no_data", "capture.start.op.time": str((start.time + 1) << 32)}
 
-        def run(kind: str, number: int) -> tuple[float, float]:
+        def run(kind: str, number: int) -> float:
             connector, timer = f"{kind}{number}", CpuTimer(worker.process.pid)
             if kind == "sink":
                 worker.create(connector, database.sink("stream0.d.c") | CHANGES | {"collection": connector})
@@ -49,13 +49,13 @@ def measure(name: str, rows: int, runs: int, kinds: list[str]) -> None:
             seconds, jit = timer.seconds(), timer.jit_share()
             worker.request("DELETE", f"/connectors/{connector}")
             # Java's compilers do not count, because their work ends in a long run.
-            return rows / max(seconds * (1 - jit), 0.01), jit
+            return rows / max(seconds * (1 - jit), 0.01)
 
         if "sink" in kinds and "stream" not in kinds:
             run("stream", 0)
         for kind in (it for it in KINDS if it in kinds):
-            rate, jit = max(run(kind, number) for number in range(runs))
-            report(KINDS[kind], "thousand documents per CPU-s", rate / 1000, SIDES[name], jit)
+            rate = max(run(kind, number) for number in range(runs))
+            report(KINDS[kind], "thousand documents per CPU-s", rate / 1000, SIDES[name])
         report("peak memory of the worker", "MiB", worker.peak_mebibytes(), SIDES[name])
 
 

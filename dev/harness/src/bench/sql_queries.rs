@@ -5,7 +5,8 @@
 //! Mainstem has its default settings, and is exactly once. Flink is at least once. `--commit-ms` gives both the same interval.
 //!
 //! Flink runs all jobs in one JVM, with a parallelism of 1 and its state on the heap. It is warmed with each query, and the cost
-//! of a job with a thousand bids is subtracted. It writes only the final result of a window, and Mainstem one for each commit.
+//! of a job with a thousand bids is subtracted. So is the time of its compilers, because each job generates new classes.
+//! It writes only the final result of a window, and Mainstem one for each commit.
 //!
 //! With `--format avro` or `protobuf`, Mainstem alone reads and writes that format, with schemas in a registry.
 
@@ -185,7 +186,7 @@ impl Bench {
                 self.flink(query, &warm)?;
             }
             for &query in queries {
-                starts[query] = self.flink(query, &few)?.0;
+                starts[query] = self.flink(query, &few)?;
             }
         }
         for round in 0..options.runs {
@@ -194,11 +195,7 @@ impl Bench {
                 for &side in in_turns(round, &options.sides) {
                     let seconds = match side {
                         Side::Mainstem => self.mainstem(query, &input)?,
-                        Side::Peer => {
-                            let (seconds, jit_share) = self.flink(query, &input)?;
-                            results.add_jit_share(&row, jit_share);
-                            seconds - starts[query]
-                        }
+                        Side::Peer => self.flink(query, &input)? - starts[query],
                         // DuckDB hardly varies.
                         Side::Limit if round > 0 => continue,
                         Side::Limit => self.duckdb(query, &input)?,
@@ -356,8 +353,7 @@ impl Bench {
         Ok(())
     }
 
-    /// Also returns the share of the JVM's compilers.
-    fn flink(&mut self, index: usize, input: &Input) -> Result<(f64, f64)> {
+    fn flink(&mut self, index: usize, input: &Input) -> Result<f64> {
         let (query, output, name) = (&QUERIES[index], self.new_output(), input.name);
         self.cli(&["topic", "create", &output, "--partitions", "4"])?;
         let kafka =
@@ -391,7 +387,7 @@ impl Bench {
         ensure!(response == "done", "Flink has failed: {response}\n{}", flink.errors());
         check("Flink", index, input, self.digest(query, &output)?)?;
         self.cli(&["topic", "delete", &output, "--yes"])?;
-        Ok((seconds, jit_share))
+        Ok(seconds * (1.0 - jit_share))
     }
 
     fn duckdb(&self, index: usize, input: &Input) -> Result<f64> {

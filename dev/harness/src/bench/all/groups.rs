@@ -34,9 +34,9 @@ pub(super) const GROUPS: &[Group] = &[
         name: "cluster",
         title: "Three brokers",
         command: "broker --only cluster",
-        size: "--runs 4 --seconds 1 --warm-up 45",
+        size: "--runs 4 --seconds 1 --warm-up 120",
         smoke_size: "--runs 1 --mib 8 --seconds 0.1 --warm-up 0",
-        seconds: 400,
+        seconds: 700,
     },
     Group {
         name: "jdbc",
