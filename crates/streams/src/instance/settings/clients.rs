@@ -67,7 +67,7 @@ impl Clients {
         let producer = producer::Config {
             // The default depends on `max.request.size`, and follows below.
             buffer_memory: usize::MAX,
-            linger: default_linger(config.guarantee, given),
+            linger: Duration::from_millis(if exactly_once { 5 } else { 100 }),
             transaction_timeout: TRANSACTION_TIMEOUT.max(config.commit_interval().saturating_mul(2)),
             ..producer::Config::default()
         };
@@ -164,20 +164,6 @@ impl Clients {
         }
         Ok(())
     }
-}
-
-/// Returns the default of `linger.ms`.
-///
-/// Records of a transaction count only with its commit, which sends them. So they wait longer than the default commit
-/// interval, and share one request and its syncs. A delivery timeout that was given may leave no time for that.
-fn default_linger(guarantee: Guarantee, given: &BTreeMap<String, String>) -> Duration {
-    let is_timeout =
-        |key: &String| key.ends_with("delivery.timeout.ms") || key.ends_with("message.timeout.ms");
-    Duration::from_millis(match guarantee {
-        Guarantee::AtLeastOnce => 100,
-        Guarantee::ExactlyOnce if given.keys().any(is_timeout) => 5,
-        Guarantee::ExactlyOnce => 200,
-    })
 }
 
 impl Resolver<'_> {

@@ -57,14 +57,6 @@ fn every_obeyed_key_reaches_a_table_or_a_client() {
 }
 
 #[test]
-fn records_of_a_transaction_wait_for_its_commit() {
-    for (text, waits) in [("", true), ("linger.ms=5", false), ("producer.delivery.timeout.ms=30005", false)] {
-        let (config, _, clients) = opened(&format!("{EXACTLY_ONCE} {text}"));
-        assert_eq!(clients.producer.config.linger > config.commit_interval(), waits, "{text}");
-    }
-}
-
-#[test]
 fn the_longest_prefix_wins() {
     let (config, _, clients) = opened(
         "fetch.min.bytes=1000 consumer.fetch.min.bytes=2 restore.consumer.fetch.min.bytes=3 max.request.size=4000000 \

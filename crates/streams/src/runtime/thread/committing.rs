@@ -35,8 +35,6 @@ const MAX_CLOSING_TIME: Duration = Duration::from_secs(1);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 /// The same if they have state, whose caches each commit flushes.
 const PROGRESS_INTERVAL_WITH_STATE: Duration = Duration::from_secs(1);
-/// How much of a commit's own time counts towards the next commit interval.
-const MAX_COUNTED_COMMIT_TIME: Duration = Duration::from_millis(25);
 
 /// Which tasks commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -276,7 +274,7 @@ impl StreamThread {
             self.shared.config.state.write(WriteBatch::merge(batches))?;
         }
         self.tasks.budget.set(self.tasks.uncommitted);
-        self.schedule(scope, began, has_advanced);
+        self.schedule(scope, has_advanced);
         self.purger.purge_if_due(&self.shared);
         Ok(None)
     }
@@ -300,7 +298,7 @@ impl StreamThread {
     }
 
     /// Sets the times of the next commits, and ends the retries if the tasks make progress again.
-    fn schedule(&mut self, scope: Scope, began: Instant, has_advanced: bool) {
+    fn schedule(&mut self, scope: Scope, has_advanced: bool) {
         let now = Instant::now();
         let has_state = self.shared.dataflow.awaits_state;
         self.commits.progress_at =
@@ -318,16 +316,10 @@ impl StreamThread {
             self.retry.on_progress(now);
         }
         self.commits.catch_up.on_commit(now, || self.tasks.backlog(&self.inputs.consumer));
-        let interval = rest_of_interval(self.shared.config.commit_interval(), now - began);
+        let interval = self.shared.config.commit_interval();
         self.commits.due_at =
             now + if self.retry == RetryState::Healthy { interval } else { interval.min(RESTART_PAUSE) };
     }
-}
-
-/// Returns the time from the end of a commit to the next one. The interval counts from the commit's start, but slow
-/// commits leave most of it for processing.
-fn rest_of_interval(interval: Duration, commit_time: Duration) -> Duration {
-    interval.saturating_sub(commit_time.min(interval / 4).min(MAX_COUNTED_COMMIT_TIME))
 }
 
 /// Fails if the consumer has seen another topic in the place of an input, before the monitor has. Its offsets would
@@ -345,18 +337,5 @@ fn check_topics(
     match offsets.keys().map(|at| &at.topic).find(is_replaced) {
         Some(topic) => Err(monitor::gone(topic, monitor::RECREATED)),
         None => Ok(()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_commit_takes_a_bounded_part_of_the_interval() {
-        for case in [[100, 0, 100], [100, 8, 92], [100, 900, 75], [20, 8, 15], [2000, 900, 1975], [0, 8, 0]] {
-            let [interval, commit_time, rest] = case.map(Duration::from_millis);
-            assert_eq!(rest_of_interval(interval, commit_time), rest, "{case:?}");
-        }
     }
 }
