@@ -15,7 +15,7 @@ mod idle;
 mod witnesses;
 
 use crate::{
-    Connection, Error, Metadata,
+    Broker, Connection, Error, Metadata,
     connection::Dialer,
     future::{BoxFuture, boxed},
     retry::within,
@@ -82,7 +82,8 @@ impl SilenceDetector {
                 let gone =
                     suspects.iter().copied().find(|id| self.state().witnesses.is_gone(now, *id, since));
                 if let Some(gone) = gone {
-                    self.learn_brokers(since);
+                    let named = self.state().witnesses.named_brokers(since);
+                    self.learn_brokers(named);
                     return self.remove(gone, now);
                 }
                 let mut others: Vec<_> =
@@ -102,8 +103,7 @@ impl SilenceDetector {
 
     /// Adds the brokers that witnesses have named. Otherwise a client that needs no new metadata would lose a witness with each
     /// failover, although that broker has come back.
-    fn learn_brokers(&self, since: Instant) {
-        let named = self.state().witnesses.named_brokers(since);
+    fn learn_brokers(&self, named: Vec<Broker>) {
         let mut metadata = self.metadata.write().expect("nothing panics while it holds this lock");
         for broker in named {
             // Without any broker, the client is starting over from the bootstrap addresses.

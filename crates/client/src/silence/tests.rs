@@ -43,6 +43,11 @@ impl Brokers {
         }
     }
 
+    async fn add(self: &Arc<Self>, node_id: i32) {
+        let (host, port) = ("127.0.0.1".into(), self.listen(node_id).await.port.into());
+        self.members.lock().unwrap().push(MetadataResponseBroker { node_id, host, port, rack: None });
+    }
+
     /// Silences broker 1, and checks that the call waits until the cluster has removed it.
     async fn remove_during<T>(&self, call: impl Future<Output = T>) -> T {
         self.is_silent.store(true, Relaxed);
@@ -91,6 +96,7 @@ async fn requests_that_may_wait_for_long_fail_as_soon_as_their_broker_has_left()
     let first = cluster.node(NodeId(1)).await.unwrap();
     let other = Cluster::connect(cluster.config().clone()).await.unwrap();
     let second = other.node(NodeId(1)).await.unwrap();
+    brokers.add(3).await;
     let wait = |connection: &Connection| {
         let pending = connection.send(&HeartbeatRequest::default(), 4).unwrap();
         pending.expected_after(Duration::from_secs(3600)).response()
@@ -98,13 +104,15 @@ async fn requests_that_may_wait_for_long_fail_as_soon_as_their_broker_has_left()
     let results = brokers.remove_during(async { tokio::join!(wait(&first), wait(&second)) }).await;
     assert!(results.0.unwrap_err().is_retriable() && results.1.unwrap_err().is_retriable());
     assert_eq!(brokers.witness_connections.load(Relaxed), 1, "clients share the probes");
+    for client in [cluster, other] {
+        assert_eq!(Vec::from_iter(client.metadata().brokers.keys().map(|id| id.0)), [2, 3]);
+    }
 }
 
 #[tokio::test]
 async fn a_broker_that_has_come_back_is_a_witness_of_the_next_failover() {
     let (brokers, cluster) = start().await;
-    let (host, port) = ("127.0.0.1".into(), brokers.listen(3).await.port.into());
-    brokers.members.lock().unwrap().push(MetadataResponseBroker { node_id: 3, host, port, rack: None });
+    brokers.add(3).await;
     brokers.remove_during(cluster.node(NodeId(1))).await.unwrap_err();
     assert_eq!(Vec::from_iter(cluster.metadata().brokers.keys().map(|id| id.0)), [2, 3]);
 }
