@@ -340,6 +340,8 @@ impl Bench {
         command.args([
             // With less, deduplication and `OVER` spend most of their time collecting garbage.
             "-Xmx4g",
+            // The time of a compiler thread that has ended could not be subtracted.
+            "-XX:-UseDynamicNumberOfCompilerThreads",
             &format!("-Djava.io.tmpdir={temporary}"),
             "-cp",
             &sql_peers::flink_classes(&self.tools),
