@@ -148,7 +148,8 @@ impl Outputs {
         Ok(logged)
     }
 
-    /// Waits until everything is delivered. Returns why that must be repeated later, if it must.
+    /// Waits until everything is delivered. Returns why that must be repeated later, if it must. In a transaction, a failure
+    /// is left to the next send or commit.
     pub(crate) async fn flush(&self) -> Result<Option<client::Error>, client::Error> {
         match self.channel.flush().await {
             Ok(flushed) => flushed.map(|()| None),
