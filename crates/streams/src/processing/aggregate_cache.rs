@@ -217,19 +217,17 @@ impl<A: Datum> ChangedAggregates<A> {
         true
     }
 
-    /// Writes all aggregates to the store, which sends them on in the order of their last changes.
+    /// Writes all aggregates to the store, in the order of their last changes.
     pub(crate) fn write_back<K: 'static>(
         &mut self,
         engine: &mut Engine,
         format: &Format<K, A>,
     ) -> Result<(), Failure> {
-        let (mut entries, mut buffer) = (Vec::new(), Vec::new());
+        let (mut entries, mut buffer) = (Vec::with_capacity(self.records), Vec::new());
         self.count(engine, (0, 0), (self.records, self.bytes));
         self.indexes = KeyMap::default();
         let keys = std::mem::take(&mut self.keys);
         let kind = engine.stores.kind(self.store);
-        let first_revision =
-            engine.stores.reserve_revisions(self.store, std::mem::take(&mut self.next_revision));
         for ChangedKey { bytes: key, entries: changes, .. } in keys {
             for Changed {
                 suffix, aggregate: ValueAndTimestamp { value, timestamp }, revision, cause, ..
@@ -240,19 +238,7 @@ impl<A: Datum> ChangedAggregates<A> {
                     buffer.extend(timestamp.to_be_bytes());
                 }
                 let value = format.value_behind(&mut buffer, &value)?;
-                if kind.retention().is_some() {
-                    // The windows of a key lie together in the store, so key by key misses the processor's cache least.
-                    let revision = first_revision + revision;
-                    engine.stores.put_window_revision(
-                        self.store,
-                        (&key, suffix),
-                        Some(value),
-                        cause,
-                        revision,
-                    )?;
-                } else {
-                    entries.push(Encoded { revision, key: key.clone(), value, cause });
-                }
+                entries.push(Encoded { revision, key: key.clone(), suffix, value, cause });
             }
         }
         engine.stores.put_in_order(self.store, entries)
@@ -281,6 +267,7 @@ impl<A: Datum> ChangedAggregates<A> {
 struct Encoded {
     revision: u64,
     key: CompactKey,
+    suffix: Suffix,
     value: Bytes,
     cause: Cause,
 }
@@ -288,8 +275,13 @@ struct Encoded {
 impl Stores {
     fn put_in_order(&mut self, id: StoreId, mut entries: Vec<Encoded>) -> Result<(), Failure> {
         entries.sort_by_cached_key(|entry| entry.revision);
-        for Encoded { key, value, cause, .. } in entries {
-            self.put(id, &key, Some(value), cause)?;
+        let has_windows = self.kind(id).retention().is_some();
+        for Encoded { key, suffix, value, cause, .. } in entries {
+            if has_windows {
+                self.put_window(id, &key, suffix, Some(value), cause)?;
+            } else {
+                self.put(id, &key, Some(value), cause)?;
+            }
         }
         Ok(())
     }

@@ -277,12 +277,6 @@ impl Groups {
         }
     }
 
-    /// Takes the next places in the order of changes. Returns the first.
-    pub(super) fn reserve_revisions(&mut self, count: u64) -> u64 {
-        self.next_revision += count;
-        self.next_revision - count
-    }
-
     /// Sets or deletes an entry. A cached store says why, and what the entry was if `get` does not know it.
     pub(super) fn put(
         &mut self,
@@ -291,8 +285,9 @@ impl Groups {
         suffix: Suffix,
         value: Option<Bytes>,
         unsent: Option<(Option<Bytes>, Cause)>,
-        revision: u64,
     ) {
+        let revision = self.next_revision;
+        self.next_revision += 1;
         // Unlike `group`, this does not copy a known key.
         let groups = self.segments.entry(segment).or_default();
         let group = match groups.get_mut(key) {

@@ -199,24 +199,6 @@ impl Stores {
         value: Option<Bytes>,
         cause: Cause,
     ) -> Result<(), Error> {
-        let revision = self.reserve_revisions(id, 1);
-        self.put_window_revision(id, (key, suffix), value, cause, revision)
-    }
-
-    /// Takes the next places in the order in which a cached store sends its windows on. Returns the first.
-    pub(crate) fn reserve_revisions(&mut self, id: StoreId, count: u64) -> u64 {
-        self.stores[id.0].groups.reserve_revisions(count)
-    }
-
-    /// As [`put_window`](Self::put_window), with a reserved revision.
-    pub(crate) fn put_window_revision(
-        &mut self,
-        id: StoreId,
-        (key, suffix): (&[u8], Suffix),
-        value: Option<Bytes>,
-        cause: Cause,
-        revision: u64,
-    ) -> Result<(), Error> {
         let value = value.map(detached);
         let store = &mut self.stores[id.0];
         let (time, kind) = (suffix.time(), store.spec.kind);
@@ -249,7 +231,7 @@ impl Stores {
         } else {
             Some((store.get_below(&self.state, segment, key, suffix)?, cause))
         };
-        store.groups.put(segment, key, suffix, value, unsent, revision);
+        store.groups.put(segment, key, suffix, value, unsent);
         Ok(())
     }
 
