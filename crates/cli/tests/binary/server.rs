@@ -57,7 +57,7 @@ fn a_bad_setting_is_one_line_and_names_the_key() {
     let file = write(folder.path(), "num.partitions=-3\n");
     let run = |arguments: &[&str]| {
         let mut command = binary();
-        command.arg("server").args(arguments);
+        command.arg("server").args(arguments).args(["--override", "mainstem.admin.listener=127.0.0.1:0"]);
         finish(command, b"")
     };
     run(&[file.to_str().unwrap()]).failed(2, &["num.partitions", "-3"]);
