@@ -55,7 +55,7 @@ export function connectorFindings(signal, cluster, name) {
  * @param {AbortSignal} signal @param {(health: Health) => void} draw @param {import("./ui/dom.js").Content} content
  */
 function watch(signal, draw, content) {
-  return live(signal, () => get("api/findings", signal), draw, content, INTERVAL);
+  return live(signal, () => get("api/findings", signal), draw, content, INTERVAL, { isLongPoll: true });
 }
 
 /** @param {Finding} finding */

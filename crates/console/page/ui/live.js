@@ -21,8 +21,11 @@ changes.addEventListener("change", () => remembered.clear());
  * @param {string | (() => Promise<Data>)} source A path, or a function that loads.
  * @param {(data: Data) => void} draw
  * @param {Content} content It is shown when the first data has been drawn.
+ * @param {number} interval The pause after a response.
+ * @param {{ isLongPoll?: boolean }} options In a long poll, the server waits up to `interval`, which shortens the pause.
  */
-export function live(signal, source, draw, content, interval = INTERVAL) {
+export function live(signal, source, draw, content, interval = INTERVAL, { isLongPoll = false } = {}) {
+  const overdueAfter = isLongPoll ? 2 * interval : OVERDUE;
   const state = h(
     "div",
     { class: "live-state" },
@@ -42,16 +45,18 @@ export function live(signal, source, draw, content, interval = INTERVAL) {
   const load = async () => {
     clearTimeout(timer);
     const attempt = ++latest;
+    const started = performance.now();
     let pause = interval;
     const overdue = setTimeout(() => {
       if (attempt !== latest || body.classList.contains("stale")) return;
       body.classList.add("stale");
       fill(state, callout("warning", "Waiting for a response. ", !body.hidden && "This is the last known state."));
-    }, OVERDUE);
+    }, overdueAfter);
     try {
       const data = await (typeof source === "string" ? get(source, signal) : source());
       if (attempt !== latest || signal.aborted) return;
       if (typeof source === "string") remember(source, data);
+      if (isLongPoll) pause -= performance.now() - started;
       show(data);
       if (data?.sampling?.time === null) pause = 500;
     } catch (error) {

@@ -12,16 +12,16 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use telemetry::{Encoder, Kind};
 use web::Caller;
 
-/// A page asks again soon, and shows meanwhile what is known.
-/// With the page's pause of a second, the second response comes just after a silent check is overdue, and not just before.
-const PAGE_WAIT: Duration = Duration::from_millis(1100);
+/// A page asks at this interval, so it always has a request open while a check gets no response.
+const PAGE_WAIT: Duration = Duration::from_secs(1);
 /// Prometheus waits for 10 seconds by default.
 const SCRAPE_WAIT: Duration = Duration::from_secs(4);
 /// Maximum number of findings that become series.
 const MAX_SERIES: usize = 200;
 
 pub(super) async fn findings(access: Access) -> Reply {
-    Ok(Json(json!(report(&access, PAGE_WAIT).await)))
+    let max_wait = access.monitor.time_until_overdue().map_or(PAGE_WAIT, |left| left.min(PAGE_WAIT));
+    Ok(Json(json!(report(&access, max_wait).await)))
 }
 
 /// It also responds while the cluster does not, because that is what it has to report.

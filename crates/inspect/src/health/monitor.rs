@@ -39,6 +39,11 @@ impl Monitor {
         results::report(&self.states.borrow(), Instant::now())
     }
 
+    /// Returns the time until the next of the running checks becomes overdue, which changes the report.
+    pub fn time_until_overdue(&self) -> Option<Duration> {
+        results::time_until_overdue(&self.states.borrow(), Instant::now())
+    }
+
     /// Starts the checks that are due, and does not wait.
     pub fn start(&self, platform: &Platform) {
         self.states.send_modify(|states| {

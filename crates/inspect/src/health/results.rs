@@ -8,11 +8,12 @@ use std::{
 };
 
 /// A check is overdue when it takes so much longer than it did before.
-const MAX_DELAY: Duration = Duration::from_secs(3);
+const MAX_DELAY: Duration = Duration::from_secs(2);
 /// A result that was older when its check started again says nothing about the present.
 const MAX_AGE: Duration = Duration::from_secs(10);
 /// The same for a check that takes longer than a view waits. Otherwise no scrape would ever see a result of it.
 const MAX_AGE_IF_SLOW: Duration = Duration::from_secs(90);
+const MIN_SLOW_DURATION: Duration = Duration::from_secs(3);
 /// The pause after a check is this many times as long as the check, so a large cluster is checked less often.
 const PAUSE_FACTOR: u32 = 4;
 const MIN_PAUSE: Duration = Duration::from_millis(250);
@@ -73,6 +74,15 @@ impl CheckState {
         self.durations[0].min(self.durations[1])
     }
 
+    fn expected_duration(&self) -> Duration {
+        self.usual_duration().max(self.wait)
+    }
+
+    /// Returns when the running check is overdue.
+    fn deadline(&self) -> Option<Instant> {
+        Some(self.running_since? + self.expected_duration() + MAX_DELAY)
+    }
+
     /// Returns whether the caller must run the check now.
     pub(super) fn start_if_due(&mut self, now: Instant) -> bool {
         let pause = match self.error {
@@ -112,9 +122,8 @@ impl CheckState {
         }
         let since = self.running_since?;
         let waited = now.saturating_duration_since(since);
-        let expected = self.usual_duration().max(self.wait);
-        let max_age = if expected >= MAX_DELAY { MAX_AGE_IF_SLOW } else { MAX_AGE };
-        let (severity, what) = if waited >= expected + MAX_DELAY {
+        let max_age = if self.expected_duration() >= MIN_SLOW_DURATION { MAX_AGE_IF_SLOW } else { MAX_AGE };
+        let (severity, what) = if now >= self.deadline()? {
             (Severity::Warning, format!("cannot be checked: no response for {} s", waited.as_secs()))
         } else if self.ended.is_none_or(|ended| since > ended + max_age) {
             (Severity::Note, "cannot be judged yet: the check is running".to_owned())
@@ -124,6 +133,11 @@ impl CheckState {
         let next_step = "if this lasts, check that all servers run and can be reached";
         Some(Problem::new(self.part, severity, &self.subject, &what, next_step).unknown())
     }
+}
+
+pub(super) fn time_until_overdue(checks: &[CheckState], now: Instant) -> Option<Duration> {
+    let deadlines = checks.iter().filter(|check| check.is_present).filter_map(CheckState::deadline);
+    deadlines.filter_map(|deadline| deadline.checked_duration_since(now)).min()
 }
 
 pub(super) fn report(checks: &[CheckState], now: Instant) -> Report {

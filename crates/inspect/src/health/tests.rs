@@ -36,7 +36,7 @@ fn a_part_without_a_current_result_is_unknown() {
     assert_eq!(seen(&state, 0), (Unknown, 0, false));
     state.end(at(0), found());
     assert!(!state.start_if_due(at(0)) && state.start_if_due(at(1)));
-    assert_eq!([seen(&state, 3), seen(&state, 4)], [(Healthy, 1, false), (Unknown, 0, true)]);
+    assert_eq!([seen(&state, 2), seen(&state, 3)], [(Healthy, 1, false), (Unknown, 0, true)]);
     state.end(at(5), Err(CheckError::Unreachable(String::new())));
     assert_eq!(seen(&state, 5), (Broken, 0, true));
     state.end(at(6), found());
@@ -58,6 +58,25 @@ fn a_check_that_always_outlasts_a_scrape_has_a_result() {
     assert!(state.start_if_due(at(120)));
     let status = |second| results::report(std::slice::from_ref(&state), at(second)).parts[&Part::Groups];
     assert_eq!([status(124), status(129)], [Healthy, Unknown]);
+}
+
+#[test]
+fn the_report_changes_when_the_next_check_becomes_overdue() {
+    let start = Instant::now();
+    let at = |ms| start + Duration::from_millis(ms);
+    let checks = [(Part::Brokers, 300), (Part::Groups, 700)].map(|(part, usual_ms)| {
+        let mut state = CheckState::new(part, String::new(), true);
+        for ms in [0, 5000] {
+            assert!(state.start_if_due(at(ms)));
+            state.end(at(ms + usual_ms), Ok(Some(Observation::default())));
+        }
+        assert!(state.start_if_due(at(10_000)));
+        state
+    });
+    let left = |ms| results::time_until_overdue(&checks, at(ms)).map(|left| left.as_millis());
+    assert_eq!([left(12_000), left(12_500), left(13_000)], [Some(300), Some(200), None]);
+    let status = |ms| results::report(&checks, at(ms)).parts[&Part::Brokers];
+    assert_eq!([status(12_299), status(12_300)], [Healthy, Unknown]);
 }
 
 #[test]
