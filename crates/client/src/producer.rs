@@ -68,6 +68,9 @@ use transactions::{BrokerFeatures, CoordinatorRequest, CoordinatorResponse};
 #[doc(hidden)]
 pub use self::RecordMetadata as Delivered;
 
+/// How often a producer with `acks=0` asks for the leaders while it writes. No response tells it that one has fallen silent.
+const LEADER_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
 /// A record to send. `send` copies it, so you can use your buffers again when it returns.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Record<'a> {
@@ -582,6 +585,12 @@ impl Sender {
     }
 
     fn start(&mut self, now: Instant, drained: DrainedBatches) {
+        if self.shared.config.acks == Acks::None
+            && !drained.requests.is_empty()
+            && now >= self.refresh.last() + LEADER_CHECK_INTERVAL
+        {
+            self.refresh.want();
+        }
         for (node, batches) in drained.requests {
             self.produce(node, batches);
         }
