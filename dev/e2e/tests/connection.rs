@@ -288,7 +288,7 @@ fn unknown_tagged_fields_are_skipped() {
 /// A connection that says nothing for `connections.max.idle.ms` is closed.
 #[test]
 fn idle_connections_are_closed() {
-    let broker = TestBroker::with(&[("connections.max.idle.ms", "30")]);
+    let broker = TestBroker::with(&[("connections.max.idle.ms", "500")]);
     broker.connect().expect_closed();
     let mut wire = broker.connect();
     wire.expect_open();

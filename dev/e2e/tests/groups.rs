@@ -313,10 +313,10 @@ fn heartbeats_say_where_the_group_is() {
 #[test]
 fn a_round_ends_without_those_who_stay_away() {
     let broker = broker();
-    let mut members = [Member::new(&broker).with(|request| request.rebalance_timeout_ms = 50)];
+    let mut members = [Member::new(&broker).with(|request| request.rebalance_timeout_ms = 500)];
     stable(&mut members);
     let [mut absent] = members;
-    let mut second = Member::new(&broker).with(|request| request.rebalance_timeout_ms = 50);
+    let mut second = Member::new(&broker).with(|request| request.rebalance_timeout_ms = 500);
     let joined = second.join();
     assert_eq!((joined.error_code, joined.generation_id, joined.members.len()), (0, 2, 1));
     assert_eq!(absent.heartbeat(), ErrorCode::UNKNOWN_MEMBER_ID);
@@ -326,7 +326,7 @@ fn a_round_ends_without_those_who_stay_away() {
 #[test]
 fn a_silent_member_is_out() {
     let broker = broker_with(&[SHORT_SESSIONS]);
-    let mut members = [Member::new(&broker).with(|request| request.session_timeout_ms = 40)];
+    let mut members = [Member::new(&broker).with(|request| request.session_timeout_ms = 500)];
     stable(&mut members);
     eventually("the group is empty", || (&*describe(&broker).group_state == "Empty").then_some(()));
     assert_eq!(members[0].heartbeat(), ErrorCode::UNKNOWN_MEMBER_ID);
@@ -496,12 +496,12 @@ fn a_group_can_be_full() {
 /// A member whose JoinGroup is waiting counts as alive, however short its session.
 #[test]
 fn who_waits_in_a_round_is_alive() {
-    const SESSION: Duration = Duration::from_millis(40);
+    const SESSION: Duration = Duration::from_millis(500);
     let broker = broker_with(&[SHORT_SESSIONS]);
     let mut members = [Member::new(&broker)];
     stable(&mut members);
     let [mut first] = members;
-    let mut second = Member::new(&broker).with(|request| request.session_timeout_ms = 40);
+    let mut second = Member::new(&broker).with(|request| request.session_timeout_ms = 500);
     second.begin_join();
     let begun = Instant::now();
     eventually("three sessions have passed", || {
