@@ -85,20 +85,22 @@ async fn write_requests(
     shared: &Shared,
 ) -> Result<(), Error> {
     let mut segments = Segments::default();
-    let mut writers: Vec<Writer> = Vec::new();
     while let Some(request) = outgoing.recv().await {
         segments.push(request.segments);
-        writers.extend(request.written);
-        while let Ok(request) = outgoing.try_recv() {
+        let mut writer: Option<Writer> = request.written;
+        // A request without a response ends the write. If it failed with a later one, its retry would be a duplicate.
+        while writer.is_none()
+            && let Ok(request) = outgoing.try_recv()
+        {
             segments.push(request.segments);
-            writers.extend(request.written);
+            writer = request.written;
         }
         let written = async {
             socket.write_all_buf(&mut segments).await?;
             socket.flush().await
         };
         // For requests with a response, the time is measured elsewhere.
-        let limit = if writers.is_empty() { FOREVER } else { shared.request_timeout };
+        let limit = if writer.is_none() { FOREVER } else { shared.request_timeout };
         let Ok(written) = timeout(limit, written).await else {
             let address = shared.address.clone();
             return Err(Error::RequestTimeout { address, api: ApiKey::Produce, after: limit });
@@ -110,7 +112,7 @@ async fn write_requests(
             }
             return Err(shared.lost(source));
         }
-        for writer in writers.drain(..) {
+        if let Some(writer) = writer {
             // The caller may have been dropped.
             let _ = writer.send(Ok(()));
         }
