@@ -315,7 +315,7 @@ impl Cluster {
         self.staleness().raise();
     }
 
-    fn staleness(&self) -> MutexGuard<'_, StalenessCheck> {
+    pub(crate) fn staleness(&self) -> MutexGuard<'_, StalenessCheck> {
         self.0.any.staleness.lock().expect("nothing panics while it holds this lock")
     }
 

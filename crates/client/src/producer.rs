@@ -587,8 +587,11 @@ impl Sender {
     fn start(&mut self, now: Instant, drained: DrainedBatches) {
         if self.shared.config.acks == Acks::None
             && !drained.requests.is_empty()
-            && now >= self.refresh.last() + LEADER_CHECK_INTERVAL
+            && self.metadata.brokers.len() > 1
+            && !self.refreshing
+            && (self.refresh.last() + LEADER_CHECK_INTERVAL..self.refresh.due_at()).contains(&now)
         {
+            self.shared.cluster.staleness().expect_no_news();
             self.refresh.want();
         }
         for (node, batches) in drained.requests {
@@ -662,7 +665,7 @@ impl Sender {
             Ok(SentRequest::Pending(pending))
         });
         let sent_at = Instant::now();
-        let flight = self.shared.config.idempotent.then(|| {
+        let flight = (self.shared.config.idempotent || acks == Acks::None).then(|| {
             let partitions = batches.iter().map(|batch| (batch.topic().clone(), batch.partition()));
             self.flights.sent(sent_at, node, partitions.collect())
         });

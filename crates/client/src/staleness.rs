@@ -27,6 +27,11 @@ impl StalenessCheck {
         self.last_response = Some(now);
     }
 
+    /// Announces a request that is early although nothing is missing.
+    pub(crate) fn expect_no_news(&mut self) {
+        self.last_response = None;
+    }
+
     pub(crate) fn raise(&mut self) {
         self.is_raised = true;
     }
@@ -65,6 +70,18 @@ mod tests {
                 doubt.on_response(start + Duration::from_millis(*ms), *is_news, MAX_AGE);
             }
             assert_eq!(doubt.is_due(start), expected, "{received:?}");
+        }
+    }
+
+    #[test]
+    fn only_an_announced_request_may_be_early_without_news() {
+        let (now, max_age) = (Instant::now(), Duration::from_secs(300));
+        let mut doubt = StalenessCheck::default();
+        doubt.on_response(now, true, max_age);
+        doubt.expect_no_news();
+        for is_due in [false, true] {
+            doubt.on_response(now, false, max_age);
+            assert_eq!(doubt.is_due(now), is_due);
         }
     }
 

@@ -3,6 +3,7 @@
 //! A broker that stands still or is cut off says nothing, and its partitions get other leaders long before the request
 //! times out. So a request that is late makes the producer ask for metadata. If that names another leader, the producer
 //! sends the records there. An idempotent one can do so without harm: the next leader knows what it has.
+//! With `acks=0`, a request waits only until it is written, so the old leader cannot have a late one whole.
 use crate::Metadata;
 use base::{CollectOrdered, NodeId};
 use std::{

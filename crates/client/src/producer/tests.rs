@@ -213,21 +213,26 @@ async fn without_acknowledgement_a_closed_connection_makes_the_producer_look_for
 
 #[tokio::test]
 async fn without_acknowledgement_the_producer_leaves_a_silent_leader() {
-    let (asking, mut requested) = watch::channel(ReceivedRequest::default());
-    let frozen = Script { produce: OnProduce::Freeze, ..Default::default() };
-    let elsewhere = Some(broker(Arc::new(Mutex::new(frozen)), asking).await.port);
-    let config = Config { acks: Acks::None, ..Default::default() };
-    let play = Play::new(Script { elsewhere, ..frozen }, config, |_| {}).await;
-    play.send(b"1").await.unwrap();
-    soon(requested.wait_for(|requested| requested.produce > 0)).await.unwrap();
-    play.script.lock().unwrap().elsewhere = None;
-    let reaches_next_leader = async {
-        while play.requested.borrow().produce == 0 {
-            play.send(b"2").await.unwrap();
-            tokio::time::sleep(Duration::from_millis(100)).await;
+    // The large records fill the socket before the first check.
+    for (value, count) in [(vec![0], 1), (vec![0; 512 << 10], 32)] {
+        let (asking, mut requested) = watch::channel(ReceivedRequest::default());
+        let frozen = Script { produce: OnProduce::Freeze, ..Default::default() };
+        let elsewhere = Some(broker(Arc::new(Mutex::new(frozen)), asking).await.port);
+        let config = Config { acks: Acks::None, ..Default::default() };
+        let play = Play::new(Script { elsewhere, ..frozen }, config, |_| {}).await;
+        for _ in 0..count {
+            play.send(&value).await.unwrap();
         }
-    };
-    soon(reaches_next_leader).await;
+        soon(requested.wait_for(|requested| requested.produce > 0)).await.unwrap();
+        play.script.lock().unwrap().elsewhere = None;
+        let reaches_next_leader = async {
+            while play.requested.borrow().produce == 0 {
+                play.send(b"2").await.unwrap();
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        };
+        soon(reaches_next_leader).await;
+    }
 }
 
 /// As one does that has just started again, while another one leads its partitions.
