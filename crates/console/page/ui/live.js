@@ -23,6 +23,7 @@ changes.addEventListener("change", () => remembered.clear());
  * @param {Content} content It is shown when the first data has been drawn.
  * @param {number} interval The pause after a response.
  * @param {{ isLongPoll?: boolean }} options In a long poll, the server waits up to `interval`, which shortens the pause.
+ *   A response is overdue after twice that time.
  */
 export function live(signal, source, draw, content, interval = INTERVAL, { isLongPoll = false } = {}) {
   const overdueAfter = isLongPoll ? 2 * interval : OVERDUE;

@@ -9,10 +9,13 @@ use std::{
 
 /// A check is overdue when it takes so much longer than it did before.
 const MAX_DELAY: Duration = Duration::from_secs(2);
+/// The first check also opens connections. Its part is unknown meanwhile.
+const MAX_FIRST_DELAY: Duration = Duration::from_secs(3);
 /// A result that was older when its check started again says nothing about the present.
 const MAX_AGE: Duration = Duration::from_secs(10);
 /// The same for a check that takes longer than a view waits. Otherwise no scrape would ever see a result of it.
 const MAX_AGE_IF_SLOW: Duration = Duration::from_secs(90);
+/// A check that is expected to take so long gets [`MAX_AGE_IF_SLOW`].
 const MIN_SLOW_DURATION: Duration = Duration::from_secs(3);
 /// The pause after a check is this many times as long as the check, so a large cluster is checked less often.
 const PAUSE_FACTOR: u32 = 4;
@@ -80,7 +83,8 @@ impl CheckState {
 
     /// Returns when the running check is overdue.
     fn deadline(&self) -> Option<Instant> {
-        Some(self.running_since? + self.expected_duration() + MAX_DELAY)
+        let max_delay = if self.ended.is_some() { MAX_DELAY } else { MAX_FIRST_DELAY };
+        Some(self.running_since? + self.expected_duration() + max_delay)
     }
 
     /// Returns whether the caller must run the check now.
