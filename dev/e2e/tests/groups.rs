@@ -501,7 +501,8 @@ fn who_waits_in_a_round_is_alive() {
     let mut members = [Member::new(&broker)];
     stable(&mut members);
     let [mut first] = members;
-    let mut second = Member::new(&broker).with(|request| request.session_timeout_ms = 500);
+    let mut second = Member::new(&broker)
+        .with(|request| request.session_timeout_ms = SESSION.as_millis().try_into().unwrap());
     second.begin_join();
     let begun = Instant::now();
     eventually("three sessions have passed", || {
