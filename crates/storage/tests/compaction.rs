@@ -164,6 +164,8 @@ fn small(fs: &MemoryFileSystem) -> (LogManager, Arc<Log>) {
     }
     log.roll(NOW).unwrap();
     log.flush().unwrap();
+    // Otherwise the flusher writes the recovery points in the background, because of the roll.
+    manager.checkpoint_recovery_points().unwrap();
     manager.checkpoint_high_watermarks().unwrap();
     (manager, log)
 }
