@@ -33,6 +33,9 @@ impl Value {
     }
 }
 
+const PRODUCE_REMOTE_TIME: &str =
+    r#"kafka_network_requestmetrics_remotetimems{request="Produce",quantile="0.99"}"#;
+
 fn broker() -> TestBroker {
     TestBroker::with(&[("mainstem.admin.listener", "127.0.0.1:0")])
 }
@@ -89,8 +92,7 @@ const SERIES: &[(&str, Value)] = &[
     (r#"kafka_network_requestmetrics_requestqueuetimems{request="Fetch",quantile="0.99"}"#, AtLeast(0.0)),
     (r#"kafka_network_requestmetrics_localtimems{request="Produce",quantile="0.99"}"#, Above(0.0)),
     (r#"kafka_network_requestmetrics_localtimems{request="Fetch",quantile="0.5"}"#, Above(0.0)),
-    // The disk.
-    (r#"kafka_network_requestmetrics_remotetimems{request="Produce",quantile="0.99"}"#, Above(0.0)),
+    (PRODUCE_REMOTE_TIME, AtLeast(0.0)),
     (r#"kafka_network_requestmetrics_remotetimems{request="Fetch",quantile="0.99"}"#, Is(0.0)),
     (r#"kafka_network_requestmetrics_responsequeuetimems{request="Fetch",quantile="0.99"}"#, AtLeast(0.0)),
     (r#"kafka_network_requestmetrics_responsesendtimems{request="Fetch",quantile="0.5"}"#, Above(0.0)),
@@ -225,6 +227,18 @@ fn boards_find_their_names() {
     for absent in ["replicationbytes", "reassignmentbytes", "requestchannel", "commit_latency", "lagms"] {
         assert!(!found.keys().any(|series| series.contains(absent)), "{absent}");
     }
+}
+
+#[test]
+fn waiting_for_the_disk_is_remote_time() {
+    let broker = broker();
+    let mut wire = broker.connect();
+    wire.create("t", 1);
+    // A flush can end before its request begins to wait.
+    eventually("a request waits for its flush", || {
+        wire.append("t", 0, &["a"]);
+        scrape(&broker).remove(PRODUCE_REMOTE_TIME).filter(|time| *time > 0.0)
+    });
 }
 
 #[test]
