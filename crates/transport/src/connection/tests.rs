@@ -3,7 +3,7 @@ use crate::{Address, dialer::Dialer};
 use protocol::{ApiKey, ListGroupsRequest, api_versions::response::ApiVersion, encode_response};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
-    net::TcpListener,
+    net::{TcpListener, TcpStream},
     time::timeout,
 };
 
@@ -239,26 +239,43 @@ fn has_socket(ports: [u16; 2]) -> bool {
     })
 }
 
-/// A request that was given up must not reach the broker after those that were sent in its place.
-#[cfg(target_os = "linux")]
-#[tokio::test]
-async fn a_request_that_timed_out_does_not_arrive_later() {
+/// Both ends of a connection to a broker that stands still after its greeting.
+async fn frozen_connection() -> (Connection, TcpStream) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = Address { host: "127.0.0.1".to_owned(), port: listener.local_addr().unwrap().port() };
-    let asking = tokio::spawn(async move {
-        let connection = dialer().open(&address).await?;
-        // More than the buffers of both sockets take.
-        let states_filter = vec!["x".repeat(30_000).into(); 2000];
-        connection.request(&ListGroupsRequest { states_filter, ..Default::default() }).await
-    });
+    let opening = tokio::spawn(async move { dialer().open(&address).await });
     let (mut socket, _) = listener.accept().await.unwrap();
     let mut frame = [0; 12];
     socket.read_exact(&mut frame).await.unwrap();
     let id = i32::from_be_bytes([frame[8], frame[9], frame[10], frame[11]]);
     let version = i16::from_be_bytes([frame[6], frame[7]]);
     socket.write_all(&greeting(id, version, ErrorCode::NONE, 5)).await.unwrap();
-    // From now on, the broker stands still.
-    let error = asking.await.unwrap().unwrap_err();
+    (opening.await.unwrap().unwrap(), socket)
+}
+
+/// More than the buffers of both sockets take.
+fn huge_request() -> ListGroupsRequest {
+    ListGroupsRequest { states_filter: vec!["x".repeat(30_000).into(); 2000], ..Default::default() }
+}
+
+/// Otherwise a producer with `acks=0` would send its records twice.
+#[tokio::test]
+async fn a_written_request_does_not_fail_with_the_next() {
+    let (connection, _socket) = frozen_connection().await;
+    let small = connection.send_without_response(&ListGroupsRequest::default(), 5).unwrap();
+    let huge = connection.send_without_response(&huge_request(), 5).unwrap();
+    small.written().await.unwrap();
+    let error = huge.written().await.unwrap_err();
+    assert!(error.is_connection(), "{error:?}");
+}
+
+/// A request that was given up must not reach the broker after those that were sent in its place.
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_request_that_timed_out_does_not_arrive_later() {
+    let (connection, socket) = frozen_connection().await;
+    let error = connection.request(&huge_request()).await.unwrap_err();
+    drop(connection);
     assert!(matches!(error, Error::RequestTimeout { .. }), "{error:?}");
     let ports = [socket.peer_addr().unwrap().port(), socket.local_addr().unwrap().port()];
     let gives_up = async {
