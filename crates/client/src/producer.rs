@@ -452,7 +452,7 @@ struct Sender {
     connecting: HashMap<NodeId, Instant>,
     /// Brokers that could not be reached, with the number of failures in a row and the time of the next attempt.
     unreachable: HashMap<NodeId, (u32, Instant)>,
-    /// Requests without a response. Empty where records could be repeated.
+    /// Requests in flight. Empty where records could be repeated.
     flights: Flights,
     asking_identity: bool,
     refreshing: bool,
@@ -584,13 +584,17 @@ impl Sender {
         }
     }
 
-    fn start(&mut self, now: Instant, drained: DrainedBatches) {
-        if self.shared.config.acks == Acks::None
-            && !drained.requests.is_empty()
+    /// Whether to ask for metadata only because of [`LEADER_CHECK_INTERVAL`]. False if a refresh is already due,
+    /// because that one may expect changed metadata.
+    fn is_leader_check_due(&self, now: Instant) -> bool {
+        self.shared.config.acks == Acks::None
             && self.metadata.brokers.len() > 1
             && !self.refreshing
             && (self.refresh.last() + LEADER_CHECK_INTERVAL..self.refresh.due_at()).contains(&now)
-        {
+    }
+
+    fn start(&mut self, now: Instant, drained: DrainedBatches) {
+        if !drained.requests.is_empty() && self.is_leader_check_due(now) {
             self.shared.cluster.staleness().expect_no_news();
             self.refresh.want();
         }

@@ -450,7 +450,7 @@ impl Connection {
         }
     }
 
-    /// Closes the connection for all its users. Requests without a response fail as if it had been lost.
+    /// Closes the connection for all its users. Requests in flight fail as if it had been lost.
     pub fn hang_up(&self) {
         self.close(&Error::Disconnected { address: self.address().clone() });
     }
