@@ -33,6 +33,7 @@ fn sample() -> (MemoryFileSystem, LogManager, Arc<Log>, Vec<DirectoryId>) {
     log.set_high_watermark(Offset(40));
     log.increment_log_start_offset(Offset(3)).unwrap();
     log.flush().unwrap();
+    manager.checkpoint_recovery_points().unwrap();
     manager.persist_log_starts(std::slice::from_ref(&log)).unwrap();
     let ids = manager.directories();
     (fs, manager, log, ids)
