@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { accessSync, constants, mkdtempSync, rmSync, statfsSync } from "node:fs";
-import { createServer } from "node:net";
+import { connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
@@ -81,11 +81,15 @@ export async function outcome(words, input = "") {
   return { said, complained, status };
 }
 
+/** A connection keeps the port bound, so that no other process gets it. A server with SO_REUSEADDR can still listen there. */
 export async function freePort() {
   const server = createServer().listen(0, "127.0.0.1");
   await once(server, "listening");
   const { port } = server.address();
-  await once(server.close(), "close");
+  connect(port, "127.0.0.1").unref();
+  const [accepted] = await once(server, "connection");
+  accepted.unref();
+  server.close();
   return port;
 }
 

@@ -47,12 +47,15 @@ class Server:
 
     def restart(self, *settings: str) -> None:
         self.kill()
-        with socket.create_server(("127.0.0.1", 0)) as free:
-            self.url = f"http://127.0.0.1:{free.getsockname()[1]}"
-        own = [f"--override={setting}" for setting in (f"listeners={self.url}", *settings)]
-        with self.log.open("a") as output:
-            self.process = subprocess.Popen(self.command + own, stdout=output, stderr=output)
-        wait(self.obstacle, None)
+        # The port stays bound until the server listens there, so that no other process gets it.
+        with socket.socket() as reserved:
+            reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            reserved.bind(("127.0.0.1", 0))
+            self.url = f"http://127.0.0.1:{reserved.getsockname()[1]}"
+            own = [f"--override={setting}" for setting in (f"listeners={self.url}", *settings)]
+            with self.log.open("a") as output:
+                self.process = subprocess.Popen(self.command + own, stdout=output, stderr=output)
+            wait(self.obstacle, None)
 
     def obstacle(self) -> str | None:
         assert self.process and self.process.poll() is None, self.log.read_text()

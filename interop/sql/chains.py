@@ -47,13 +47,16 @@ class Server:
         folder.mkdir(parents=True)
 
     def start(self, state: str = "state") -> None:
-        with socket.create_server(("127.0.0.1", 0)) as probe:
-            self.url = f"http://127.0.0.1:{probe.getsockname()[1]}"
-        own = [f"--override=listeners={self.url}", f"--override=ksql.streams.state.dir={self.folder / state}"]
-        log = self.folder / "server.log"
-        with log.open("a") as output:
-            self.process = subprocess.Popen(self.command + own, stdout=output, stderr=output)
-        wait(lambda: None if f"SQL is ready at {self.url}" in log.read_text() else f"no start in {log}")
+        # The port stays bound until the server listens there, so that no other process gets it.
+        with socket.socket() as reserved:
+            reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            reserved.bind(("127.0.0.1", 0))
+            self.url = f"http://127.0.0.1:{reserved.getsockname()[1]}"
+            own = [f"--override=listeners={self.url}", f"--override=ksql.streams.state.dir={self.folder / state}"]
+            log = self.folder / "server.log"
+            with log.open("a") as output:
+                self.process = subprocess.Popen(self.command + own, stdout=output, stderr=output)
+            wait(lambda: None if f"SQL is ready at {self.url}" in log.read_text() else f"no start in {log}")
 
     def kill(self) -> None:
         self.process.kill()
