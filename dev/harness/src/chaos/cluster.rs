@@ -143,13 +143,23 @@ impl Cluster {
         };
         process::until("topic", HEALING_TIMEOUT, create)?;
         cluster.wait_until_whole()?;
-        let offsets = process::until("topic of offsets", HEALING_TIMEOUT, || {
-            let _ = cluster.run_cli(&["group", "describe", "early"], &Self::bootstrap());
-            Ok(cluster.run_cli_json(&["topic", "describe", "__consumer_offsets"], &Self::bootstrap()).ok())
-        })?;
-        let replicas = &offsets["partitions"][0]["replicas"];
-        ensure!(replicas.as_array().map(Vec::len) == Some(BROKERS.len()), "offsets are on {replicas} only");
+        cluster.wait_for_replicated_offsets()?;
         Ok(cluster)
+    }
+
+    /// Only a broker that is the only controller may create the topic with fewer replicas. It adds the others later.
+    fn wait_for_replicated_offsets(&self) -> Result<()> {
+        let may_grow = self.layout.controllers() == [BROKERS[0]];
+        process::until("topic of offsets on all brokers", HEALING_TIMEOUT, || {
+            let _ = self.run_cli(&["group", "describe", "early"], &Self::bootstrap());
+            let described =
+                self.run_cli_json(&["topic", "describe", "__consumer_offsets"], &Self::bootstrap());
+            let Ok(offsets) = described else { return Ok(None) };
+            let replicas = &offsets["partitions"][0]["replicas"];
+            let is_replicated = replicas.as_array().map(Vec::len) == Some(BROKERS.len());
+            ensure!(is_replicated || may_grow, "offsets are on {replicas} only");
+            Ok(is_replicated.then_some(()))
+        })
     }
 
     /// Starts the controllers and the first broker, lets a client look for its group there, and starts the others.
