@@ -150,7 +150,7 @@ impl Cluster {
     /// Only a broker that is the only controller may create the topic with fewer replicas. It adds the others later.
     fn wait_for_replicated_offsets(&self) -> Result<()> {
         let may_grow = self.layout.controllers() == [BROKERS[0]];
-        process::until("topic of offsets on all brokers", HEALING_TIMEOUT, || {
+        process::until("topic of offsets in sync on all brokers", HEALING_TIMEOUT, || {
             let _ = self.run_cli(&["group", "describe", "early"], &Self::bootstrap());
             let described =
                 self.run_cli_json(&["topic", "describe", "__consumer_offsets"], &Self::bootstrap());
@@ -158,7 +158,10 @@ impl Cluster {
             let replicas = &offsets["partitions"][0]["replicas"];
             let is_replicated = replicas.as_array().map(Vec::len) == Some(BROKERS.len());
             ensure!(is_replicated || may_grow, "offsets are on {replicas} only");
-            Ok(is_replicated.then_some(()))
+            let is_in_sync = offsets["partitions"]
+                .as_array()
+                .is_some_and(|partitions| partitions.iter().all(is_partition_whole));
+            Ok((is_replicated && is_in_sync).then_some(()))
         })
     }
 
@@ -357,11 +360,11 @@ pub(super) fn time_of_day(since_1970: Duration) -> String {
 /// Whether every partition has a leader and all replicas in sync.
 fn is_whole(topic: &Value) -> bool {
     let partitions = topic["partitions"].as_array().map_or(&[][..], Vec::as_slice);
-    let whole = |partition: &Value| {
-        partition["leader"].is_u64()
-            && partition["isr"].as_array().is_some_and(|isr| isr.len() == BROKERS.len())
-    };
-    partitions.len() == PARTITIONS as usize && partitions.iter().all(whole)
+    partitions.len() == PARTITIONS as usize && partitions.iter().all(is_partition_whole)
+}
+
+fn is_partition_whole(partition: &Value) -> bool {
+    partition["leader"].is_u64() && partition["isr"].as_array().is_some_and(|isr| isr.len() == BROKERS.len())
 }
 
 fn name_of(id: u32) -> String {
