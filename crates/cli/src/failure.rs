@@ -82,6 +82,14 @@ impl Failure {
         ExitCode::from(self.exit as u8)
     }
 
+    pub(crate) fn report_and_exit(self) -> ! {
+        // The threads of a failed role still log while they are cancelled.
+        let _locked = (!self.is_quiet).then(|| std::io::stderr().lock());
+        let code = self.exit as i32;
+        self.report();
+        std::process::exit(code)
+    }
+
     pub(crate) fn line(&self) -> String {
         // A broker's message may have lines of its own.
         let what = self.what.split_whitespace().collect::<Vec<_>>().join(" ");

@@ -56,15 +56,20 @@ use std::{ffi::OsString, process::ExitCode};
 
 /// Runs the command of this process's arguments.
 pub fn main() -> ExitCode {
-    host::process::run_main(dispatch)
+    host::process::run_main(dispatch).unwrap_or_else(Failure::report)
 }
 
-fn dispatch() -> ExitCode {
+/// As [`main`], but a failed command of Mainstem ends the process, so that no log line follows its error.
+pub fn main_or_exit() -> ExitCode {
+    host::process::run_main(dispatch).unwrap_or_else(|failure| failure.report_and_exit())
+}
+
+fn dispatch() -> Result<ExitCode, Failure> {
     if std::env::var_os("RUST_BACKTRACE").is_none() {
         std::panic::set_hook(Box::new(|panic| note!("{}", failure::bug(&panic.to_string()))));
     }
     if let Some((tool, arguments)) = kafka_tools::requested(std::env::args_os()) {
-        return tool.run(&arguments);
+        return Ok(tool.run(&arguments));
     }
     // A shell that wants completions sets the variable `COMPLETE`. Then this call prints them and ends the process.
     clap_complete::CompleteEnv::with_factory(args::command).shells(completion::shells()).complete();
@@ -76,10 +81,7 @@ fn dispatch() -> ExitCode {
             Err(Failure::new(Exit::Usage, "Mainstem does not need this script of Kafka").next_step(step))
         }
     };
-    match done {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => failure.report(),
-    }
+    done.map(|()| ExitCode::SUCCESS)
 }
 
 fn run(words: Vec<OsString>) -> Result<(), Failure> {
