@@ -1,13 +1,13 @@
 // The console's modules that need no browser.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { explain } from "../../crates/console/page/api.js";
-import { settingsOf } from "../../crates/console/page/connectors/pasted.js";
-import { build, lineage } from "../../crates/console/page/flow/graph.js";
-import { layOut } from "../../crates/console/page/flow/layout.js";
-import { fieldText, pathsOf } from "../../crates/console/page/records/fields.js";
-import { fromJson } from "../../crates/console/page/records/lines.js";
-import { diff } from "../../crates/console/page/schemas/diff.js";
+import { explain } from "../../crates/services/console/page/api.js";
+import { settingsOf } from "../../crates/services/console/page/connectors/pasted.js";
+import { build, lineage } from "../../crates/services/console/page/flow/graph.js";
+import { layOut } from "../../crates/services/console/page/flow/layout.js";
+import { fieldText, pathsOf } from "../../crates/services/console/page/records/fields.js";
+import { fromJson } from "../../crates/services/console/page/records/lines.js";
+import { diff } from "../../crates/services/console/page/schemas/diff.js";
 import {
   bytes,
   csvLine,
@@ -16,8 +16,8 @@ import {
   settingInWords,
   shell,
   time,
-} from "../../crates/console/page/ui/format.js";
-import { parse, pretty, print } from "../../crates/console/page/ui/json.js";
+} from "../../crates/services/console/page/ui/format.js";
+import { parse, pretty, print } from "../../crates/services/console/page/ui/json.js";
 
 test("JSON keeps its digits, its order and its duplicates", () => {
   const text = '{"b":9007199254740993,"1":[1.10,-0,1e400,{}],"b":"\\"]\\\\","":[]}';

@@ -1,10 +1,10 @@
 // The page's modules that need no browser.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { described, typeText } from "../../crates/sql/page/sql/entities.js";
-import { indented } from "../../crates/sql/page/sql/row.js";
-import { Rows, cells, readable } from "../../crates/sql/page/sql/rows.js";
-import { literal, quoted, statementAt, tokens } from "../../crates/sql/page/sql/tokens.js";
+import { described, typeText } from "../../crates/services/sql/page/sql/entities.js";
+import { indented } from "../../crates/services/sql/page/sql/row.js";
+import { Rows, cells, readable } from "../../crates/services/sql/page/sql/rows.js";
+import { literal, quoted, statementAt, tokens } from "../../crates/services/sql/page/sql/tokens.js";
 
 test("rows are cut into cells without reading their numbers", () => {
   for (const [line, expected] of [

@@ -29,7 +29,7 @@ pub(super) fn all(files: &[File]) -> BTreeMap<PathBuf, String> {
 
 fn index(files: &[File]) -> String {
     let mut page = Page::default();
-    page.line("// Made by `cargo xtask codegen` from crates/protocol/schema/. Change that instead.");
+    page.line("// Made by `cargo xtask codegen` from crates/kafka/protocol/schema/. Change that instead.");
     page.line("");
     page.line("mod api_keys;");
     page.line("pub mod layouts;");
@@ -65,7 +65,7 @@ fn api_keys(files: &[File]) -> String {
     let mut apis: Vec<&Api> = files.iter().flat_map(|file| &file.apis).collect();
     apis.sort_by_key(|api| api.key);
     let mut page = Page::default();
-    page.line("// Made by `cargo xtask codegen` from crates/protocol/schema/. Change that instead.");
+    page.line("// Made by `cargo xtask codegen` from crates/kafka/protocol/schema/. Change that instead.");
     page.line("");
     page.line("use crate::api_key::Api;");
     page.line("");

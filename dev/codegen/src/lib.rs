@@ -1,4 +1,4 @@
-//! Rust made from the schema files: `crates/protocol/schema/*.kafka` into `crates/protocol/src/generated/`.
+//! Rust made from the schema files: `crates/kafka/protocol/schema/*.kafka` into `crates/kafka/protocol/src/generated/`.
 //!
 //! One module a file. What is made is committed, so that building needs no generator and a change of the
 //! schema shows its consequence in review; `--check` proves that the two agree.
@@ -17,8 +17,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-const SCHEMA: &str = "crates/protocol/schema";
-const SOURCES: &str = "crates/protocol/src";
+const SCHEMA: &str = "crates/kafka/protocol/schema";
+const SOURCES: &str = "crates/kafka/protocol/src";
 const EXTENSION: &str = "kafka";
 
 /// Writes the generated files, or with `check` fails if one is stale. Paths are relative to the workspace's root.

@@ -1,5 +1,5 @@
 //! A disk without room. It takes a file system of its own, which only root may mount
-//! (`crates/storage/tests/faults.rs` has the same by injected errors).
+//! (`crates/server/storage/tests/faults.rs` has the same by injected errors).
 use crate::{
     cluster::Cluster,
     reassignments::{arrives, reassign},

@@ -4,10 +4,10 @@ use bytes::Bytes;
 use protocol::{Message, RequestHeader};
 
 const BATCHES: [&str; 2] = [
-    include_str!("../../../crates/records/tests/golden/kafka-clients-4.4.0.txt"),
-    include_str!("../../../crates/records/tests/golden/kafka-python-3.0.12.txt"),
+    include_str!("../../../crates/kafka/records/tests/golden/kafka-clients-4.4.0.txt"),
+    include_str!("../../../crates/kafka/records/tests/golden/kafka-python-3.0.12.txt"),
 ];
-const FRAMES: &str = include_str!("../../../crates/records/tests/golden/codec-frames.txt");
+const FRAMES: &str = include_str!("../../../crates/kafka/records/tests/golden/codec-frames.txt");
 
 pub fn none() -> Vec<Vec<u8>> {
     Vec::new()

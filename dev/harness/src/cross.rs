@@ -115,7 +115,7 @@ pub(crate) fn windows_tests(selection: &[&str]) -> Result<Command> {
 
 /// Returns the text of `bin\windows\TOOL.bat`, which runs `bin\mainstem.exe` as one of Kafka's tools.
 pub fn batch_file(tool: &str) -> String {
-    let template = include_str!("../../../crates/host/src/alias.bat").trim_end();
+    let template = include_str!("../../../crates/support/host/src/alias.bat").trim_end();
     template.replace("{program}", r"%~dp0..\mainstem.exe").replace("{name}", tool) + "\r\n"
 }
 

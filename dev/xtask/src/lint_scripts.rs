@@ -8,7 +8,7 @@ const RUFF: &str = "0.17.8";
 const ESLINT: [&str; 3] = ["eslint@9.39.5", "@eslint/js@9.39.5", "globals@17.15.1"];
 const TYPESCRIPT: &str = "typescript@5.9.3";
 /// Each has a `tsconfig.json`.
-const PAGES: [&str; 2] = ["crates/console/page", "crates/sql/page"];
+const PAGES: [&str; 2] = ["crates/services/console/page", "crates/services/sql/page"];
 
 pub(crate) fn run() -> Result<()> {
     python()?;

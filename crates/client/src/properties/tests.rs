@@ -329,7 +329,7 @@ fn every_key_of_both_families_is_known() {
 /// By their names in Java's properties.
 #[test]
 fn stores_of_java_are_opened() {
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../transport/src/tls/stores");
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../support/transport/src/tls/stores");
     for (trust, key, more) in [
         ("trust.jks", "key.jks", "ssl.key.password=keypass"),
         ("trust.p12", "key.p12", "ssl.keystore.type=PKCS12\nssl.truststore.type=PKCS12"),

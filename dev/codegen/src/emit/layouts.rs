@@ -4,7 +4,7 @@ use super::page::Page;
 
 pub(super) fn layouts(files: &[File]) -> String {
     let mut page = Page::default();
-    page.line("// Made by `cargo xtask codegen` from crates/protocol/schema/. Change that instead.");
+    page.line("// Made by `cargo xtask codegen` from crates/kafka/protocol/schema/. Change that instead.");
     page.line("");
     page.line("//! The messages of each file that holds stored ones.");
     page.line("");

@@ -1,6 +1,6 @@
 //! What compaction costs: our cleaner beside Apache Kafka's, on copies of one log.
 //!
-//! `crates/storage/examples/compact.rs` fills the log and drives our cleaner. Kafka's cleaner works in a broker that has nothing
+//! `crates/server/storage/examples/compact.rs` fills the log and drives our cleaner. Kafka's cleaner works in a broker that has nothing
 //! else to do, and starts when the topic's settings allow it. A cost is the processor time that the kernel booked for the process.
 //!
 //! Not here: assertions. A metric that falls short is for a person to look at.

@@ -1,7 +1,7 @@
 //! Apache Kafka and the broker under test compact copies of one folder: the same batches stay. Then each goes on with what the
 //! other left, and the result is the same again.
 //!
-//! What Kafka makes of one folder is recorded in `crates/storage/tests/compaction`, so that an ordinary test compares our cleaner
+//! What Kafka makes of one folder is recorded in `crates/server/storage/tests/compaction`, so that an ordinary test compares our cleaner
 //! with it. `--against-kafka` records it anew.
 
 use super::{
@@ -24,7 +24,7 @@ use std::{
 };
 
 const WRITER: &str = "interop/compaction/Writer.java";
-const RECORD: &str = "crates/storage/tests/compaction/kafka-4.4.0.txt";
+const RECORD: &str = "crates/server/storage/tests/compaction/kafka-4.4.0.txt";
 const WRITING_TIMEOUT: Duration = Duration::from_secs(180);
 
 const PARTITIONS: [&str; 6] =

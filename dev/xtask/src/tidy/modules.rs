@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Crates that must declare layers. Any other may.
 const LAYERED: &[&str] =
-    &["crates/broker/src/", "crates/cli/src/", "crates/connect/src/", "crates/streams/src/"];
+    &["crates/server/broker/src/", "crates/app/cli/src/", "crates/connect/src/", "crates/streams/src/"];
 
 /// The segments of a path from the crate's root.
 type Path<'a> = Vec<&'a str>;

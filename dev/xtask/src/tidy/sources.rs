@@ -60,7 +60,7 @@ pub(super) fn problems(path: &str, text: &str, pure: &PureModules) -> Vec<String
     }
     // An example stands for a program of a user, who has no `web`.
     let is_product = !is_test_source(path) && !path.contains("/examples/");
-    let is_http = path.starts_with("crates/web/") || path.starts_with("crates/transport/src/http");
+    let is_http = path.starts_with("crates/support/web/") || path.starts_with("crates/support/transport/src/http");
     if path.ends_with(".rs") && !is_http && is_product {
         problems.extend(forbidden_words(
             path,
@@ -127,8 +127,8 @@ fn rust_line(line: &str) -> Option<String> {
 }
 
 fn is_pure_source(path: &str) -> bool {
-    let mut parts = path.split('/');
-    let (Some("crates"), Some(name), Some("src")) = (parts.next(), parts.next(), parts.next()) else {
+    let parts: Vec<&str> = path.split('/').collect();
+    let (["crates", name, "src", ..] | ["crates", _, name, "src", ..]) = parts[..] else {
         return false;
     };
     !is_test_source(path)

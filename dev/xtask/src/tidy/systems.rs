@@ -33,7 +33,7 @@ const WORDS: &[&str] = &[
 const FAMILIES: &[&str] = &["unix", "windows"];
 
 /// `config` cannot use `host`, because pure cores depend on it.
-const EXEMPT: &[&str] = &["crates/host/", "crates/terminal/", "crates/config/src/properties/windows_path.rs"];
+const EXEMPT: &[&str] = &["crates/support/host/", "crates/support/terminal/", "crates/support/config/src/properties/windows_path.rs"];
 
 const RULE: &str = "call a function of `host`, so that this runs on every system; only that crate says";
 
@@ -62,13 +62,13 @@ mod tests {
     #[test]
     fn only_host_and_tests_name_a_system() {
         for (path, text, count) in [
-            ("crates/cli/src/a.rs", "use std::os::unix::fs;", 1),
-            ("crates/cli/src/a.rs", "if cfg!(not(windows)) {", 1),
-            ("crates/cli/src/a.rs", "#[cfg(test)]\nmod tests;\nread(\"/proc/self\")", 1),
-            ("crates/cli/src/a.rs", "#[cfg(all(test, unix))]\nmod tests {\nuse rustix;", 0),
-            ("crates/sql/src/a.rs", "close(windows); // not rustix", 0),
-            ("crates/host/src/a.rs", "use rustix;", 0),
-            ("crates/cli/src/a/tests.rs", "use rustix;", 0),
+            ("crates/app/cli/src/a.rs", "use std::os::unix::fs;", 1),
+            ("crates/app/cli/src/a.rs", "if cfg!(not(windows)) {", 1),
+            ("crates/app/cli/src/a.rs", "#[cfg(test)]\nmod tests;\nread(\"/proc/self\")", 1),
+            ("crates/app/cli/src/a.rs", "#[cfg(all(test, unix))]\nmod tests {\nuse rustix;", 0),
+            ("crates/services/sql/src/a.rs", "close(windows); // not rustix", 0),
+            ("crates/support/host/src/a.rs", "use rustix;", 0),
+            ("crates/app/cli/src/a/tests.rs", "use rustix;", 0),
         ] {
             assert_eq!(super::problems(path, text).len(), count, "{path}: {text}");
         }

@@ -36,18 +36,18 @@ fn check_source(path: &str, text: &str, expected: usize) {
 
 #[test]
 fn names_that_say_nothing_are_refused() {
-    check_source("crates/group/src/sessions.rs", "", 0);
-    check_source("crates/group/src/utils.rs", "", 1);
-    check_source("crates/group/src/sessions/mod.rs", "", 1);
+    check_source("crates/server/group/src/sessions.rs", "", 0);
+    check_source("crates/server/group/src/utils.rs", "", 1);
+    check_source("crates/server/group/src/sessions/mod.rs", "", 1);
     check_source("crates/common/src/lib.rs", "", 1);
 }
 
 #[test]
 fn left_overs_are_refused_in_code_and_not_in_prose() {
-    check_source("crates/broker/src/lib.rs", "fn f() { todo!() }", 1);
-    check_source("crates/broker/src/lib.rs", "    // todo!() is not allowed", 0);
-    check_source("crates/broker/src/lib.rs", "#[ignore]\n#[test]", 1);
-    check_source("crates/broker/src/lib.rs", "#[ignore = \"needs a disk of 1 TB\"]", 0);
+    check_source("crates/server/broker/src/lib.rs", "fn f() { todo!() }", 1);
+    check_source("crates/server/broker/src/lib.rs", "    // todo!() is not allowed", 0);
+    check_source("crates/server/broker/src/lib.rs", "#[ignore]\n#[test]", 1);
+    check_source("crates/server/broker/src/lib.rs", "#[ignore = \"needs a disk of 1 TB\"]", 0);
     check_source("README.md", "todo!()", 0);
 }
 
@@ -68,20 +68,20 @@ fn folders_of_a_machine_are_refused() {
 
 #[test]
 fn a_pure_core_has_no_clock_file_or_chance() {
-    check_source("crates/group/src/lib.rs", "let now = Instant::now();", 1);
-    check_source("crates/group/src/lib.rs", "use std::{time::Instant};", 0);
-    check_source("crates/group/src/lib.rs", "operand::f();\n// Instant::now\n", 0);
-    check_source("crates/group/src/lib.rs", "#[cfg(test)]\nmod tests { fn f() { Instant::now(); } }", 0);
-    check_source("crates/group/src/sessions/tests.rs", "Instant::now()", 0);
-    check_source("crates/broker/src/lib.rs", "Instant::now()", 0);
+    check_source("crates/server/group/src/lib.rs", "let now = Instant::now();", 1);
+    check_source("crates/server/group/src/lib.rs", "use std::{time::Instant};", 0);
+    check_source("crates/server/group/src/lib.rs", "operand::f();\n// Instant::now\n", 0);
+    check_source("crates/server/group/src/lib.rs", "#[cfg(test)]\nmod tests { fn f() { Instant::now(); } }", 0);
+    check_source("crates/server/group/src/sessions/tests.rs", "Instant::now()", 0);
+    check_source("crates/server/broker/src/lib.rs", "Instant::now()", 0);
 }
 
 #[test]
 fn only_web_speaks_http() {
-    check_source("crates/sql/src/rest.rs", "axum::serve(listener, router)", 1);
-    check_source("crates/cli/src/sql.rs", "use reqwest::Client;", 1);
-    check_source("crates/sql/src/rest.rs", "web::serve(listener, router) // not reqwest", 0);
-    check_source("crates/transport/src/http.rs", "use reqwest::Client;", 0);
+    check_source("crates/services/sql/src/rest.rs", "axum::serve(listener, router)", 1);
+    check_source("crates/app/cli/src/sql.rs", "use reqwest::Client;", 1);
+    check_source("crates/services/sql/src/rest.rs", "web::serve(listener, router) // not reqwest", 0);
+    check_source("crates/support/transport/src/http.rs", "use reqwest::Client;", 0);
     check_source("crates/streams/examples/service.rs", "axum::serve(listener, router)", 0);
 }
 

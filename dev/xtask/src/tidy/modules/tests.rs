@@ -1,7 +1,7 @@
 use super::problems;
 use std::fs;
 
-const SOURCES: &str = "crates/broker/src/";
+const SOURCES: &str = "crates/server/broker/src/";
 const LIB: &str = "//! | layer | what it has |
 //! |---|---|
 //! | `context`, `cluster`, `partitions` | no `server` |
